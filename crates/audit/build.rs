@@ -1,4 +1,4 @@
-//! Compiles the protobuf file of the records, in pure Rust.
+//! Compiles the protobuf schema of audit records, without `protoc`.
 
 #![allow(clippy::print_stdout, reason = "cargo reads what a build script prints")]
 
@@ -7,7 +7,7 @@ use std::path::Path;
 const FILE: &str = "conclave/trail/v1/trail.proto";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // At run time, since cargo may take this program from a build of another directory.
+    // Read at run time, because cargo may reuse a build script that was compiled in another directory.
     let root = Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../../proto");
     println!("cargo:rerun-if-changed={}", root.join(FILE).display());
     println!("cargo:rerun-if-changed=build.rs");

@@ -1,4 +1,4 @@
-//! Compiles the wire's protobuf files in pure Rust.
+//! Compiles the protobuf files of the wire protocol without `protoc`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -28,8 +28,9 @@ const FILES: &[&str] = &[
     "conclave/raft/v1/raft.proto",
 ];
 
-/// Packages whose generated servers are left out, since they take long to compile. The gRPC front answers their methods
-/// by the tables of `api`. Their generated clients need the feature `all-clients`; `client` calls by `Method`.
+/// Packages whose generated servers are omitted, because they are slow to compile. The gRPC frontend serves their
+/// methods from the tables in `api`. Their generated clients require the `all-clients` feature; the `client` crate
+/// calls them through `Method` instead.
 const WITHOUT_SERVERS: &[&str] = &[
     "conclave.keys.v1",
     "conclave.identity.v1",
@@ -41,9 +42,9 @@ const WITHOUT_SERVERS: &[&str] = &[
     "conclave.console.v1",
 ];
 
-/// Messages that carry a secret or its ciphertext, and their fields that are zeroed when they are dropped. Their
-/// `Debug` is their name. A message that zeroes something can no longer be taken apart, so those without such fields
-/// keep none.
+/// Messages that carry a secret or its ciphertext, each with the fields to zeroize on drop. Their `Debug` output is
+/// only the message name. A message that implements `Drop` cannot be destructured, so those with no fields to zeroize
+/// do not implement it.
 const SECRET: &[(&str, &[&str])] = &[
     ("conclave.secrets.v1.CreateSecretRequest", &["secret_string", "secret_binary"]),
     ("conclave.secrets.v1.GetSecretValueResponse", &["secret_string", "secret_binary"]),
@@ -86,8 +87,8 @@ const SECRET: &[(&str, &[&str])] = &[
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // `conclave` in this directory is a symbolic link to the repository's `proto/conclave`. Cargo copies its target when
-    // it vendors or packages the crate, which it does not do for files outside the crate.
+    // `conclave` in this directory is a symlink to the repository's `proto/conclave`. Cargo copies a symlink's target
+    // when it vendors or packages the crate, but not other files outside the crate.
     let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?);
     for file in FILES {
         println!("cargo:rerun-if-changed={}", root.join(file).display());
@@ -117,14 +118,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// The numbers of `google.protobuf.FieldDescriptorProto` for lists, texts, messages and bytes.
+/// Values from `google.protobuf.FieldDescriptorProto` for repeated, string, message and bytes fields.
 const LABEL_REPEATED: i32 = 3;
 const TYPE_STRING: i32 = 9;
 const TYPE_MESSAGE: i32 = 11;
 const TYPE_BYTES: i32 = 12;
 
-/// Writes which fields of which messages are lists, or messages, for `src/lists.rs`. What travels between nodes is left
-/// out.
+/// Generates the table of each message's repeated and message-typed fields. Omits the node-to-node protocol.
 fn lists(descriptors: &FileDescriptorSet) -> Result<String, std::fmt::Error> {
     let files = descriptors.file.iter().filter(|file| file.package() != "conclave.raft.v1");
     let mut open: Vec<_> = files
@@ -161,7 +161,7 @@ fn lists(descriptors: &FileDescriptorSet) -> Result<String, std::fmt::Error> {
     Ok(out + "];\n")
 }
 
-/// The declarations without comments, for reflection. What travels between nodes is left out.
+/// Encodes the descriptors for gRPC reflection, without comments or the node-to-node protocol.
 fn declarations(descriptors: &FileDescriptorSet) -> Vec<u8> {
     let mut declared = descriptors.clone();
     declared.file.retain(|file| file.package() != "conclave.raft.v1");
@@ -169,7 +169,8 @@ fn declarations(descriptors: &FileDescriptorSet) -> Vec<u8> {
     declared.encode_to_vec()
 }
 
-/// Writes the path and the answer of each request of clients, for `src/method.rs`.
+/// Generates a `Method` implementation, with the RPC path and response type, for each client request without a
+/// streaming response.
 fn methods(descriptors: &FileDescriptorSet) -> Result<String, std::fmt::Error> {
     let path = |message: &str| message.trim_start_matches('.').replacen("conclave", "crate", 1).replace('.', "::");
     let mut out = String::new();
@@ -191,7 +192,7 @@ fn methods(descriptors: &FileDescriptorSet) -> Result<String, std::fmt::Error> {
     Ok(out)
 }
 
-/// Writes how secret messages are printed and dropped, for `src/wipe.rs`.
+/// Generates the `Debug` and `Drop` implementations of the messages that carry secrets.
 fn secrets() -> Result<String, std::fmt::Error> {
     let mut out = String::new();
     for (message, fields) in SECRET {

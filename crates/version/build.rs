@@ -1,15 +1,14 @@
-//! Names the build: the version of the package, and the commit where one is known.
+//! Sets the build's version string: the package version, plus the commit if it is known.
 //!
-//! The commit of a release build is read from the repository that the sources lie in, without `git`. Other builds do
-//! not look there, or each commit would have the program compiled again. The time is never asked, so equal commits make
-//! equal programs.
+//! Release builds read the commit from the enclosing repository without running `git`. Other builds skip this, because
+//! every commit would trigger a recompile. No timestamp is embedded, so builds are reproducible.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-/// The variable with the commit, set by the build of a release from sources alone.
+/// Environment variable that supplies the commit when a release is built without a repository.
 const COMMIT: &str = "CONCLAVE_COMMIT";
-/// Characters of a commit that are shown.
+/// Length of the abbreviated commit hash.
 const SHOWN: usize = 12;
 
 fn main() {
@@ -32,17 +31,18 @@ fn main() {
     }
 }
 
-/// The commit that `cargo install --git` builds: it has a directory of that name, `git/checkouts/REPOSITORY/COMMIT`.
+/// Returns the commit that `cargo install --git` is building, from the path `git/checkouts/REPOSITORY/COMMIT`.
 fn fetched(sources: &Path) -> Option<String> {
     let parts: Vec<&str> = sources.iter().filter_map(|part| part.to_str()).collect();
     let place = parts.windows(4).find(|parts| parts[..2] == ["git", "checkouts"])?;
     Some(place[3].to_owned()).filter(|commit| is_commit(commit))
 }
 
-/// The commit that the repository of the sources has checked out.
+/// Returns the `HEAD` commit of the repository that contains `sources`.
 fn checked_out(sources: &Path) -> Option<String> {
     let entry = sources.ancestors().map(|folder| folder.join(".git")).find(|entry| entry.exists())?;
-    // A second work tree has a file here, which names a folder of its own and by that the common one.
+    // In a linked worktree, `.git` is a file that points to the worktree's Git directory, which points to the common
+    // one.
     let folder = match fs::read_to_string(&entry) {
         Ok(text) => entry.parent()?.join(text.strip_prefix("gitdir:")?.trim()),
         Err(_) => entry,
@@ -53,7 +53,7 @@ fn checked_out(sources: &Path) -> Option<String> {
     let Some(name) = head.strip_prefix("ref:").map(str::trim) else { return Some(head).filter(|head| is_commit(head)) };
     let loose = watched(&common.join(name));
     let commit = loose.or_else(|| {
-        // The next commit makes a loose file and leaves the packed one as it is.
+        // The next commit creates a loose ref and leaves `packed-refs` unchanged.
         println!("cargo::rerun-if-changed={}", common.join("refs/heads").display());
         let packed = watched(&common.join("packed-refs"))?;
         packed.lines().find_map(|line| Some(line.strip_suffix(name)?.trim().to_owned()))
@@ -61,7 +61,7 @@ fn checked_out(sources: &Path) -> Option<String> {
     commit.filter(|commit| is_commit(commit))
 }
 
-/// The text of a file whose change calls for another build.
+/// Reads a file and makes Cargo rerun this script when it changes.
 fn watched(path: &Path) -> Option<String> {
     let text = fs::read_to_string(path).ok()?;
     println!("cargo::rerun-if-changed={}", path.display());

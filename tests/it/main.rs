@@ -1,7 +1,7 @@
-//! Promises of whole clusters: real processes, real sockets, real clients. One directory per subject.
+//! Integration tests of cluster guarantees, with real processes, sockets and clients. Each module covers one area.
 //!
-//! They run with `cargo xtask test`, which provides the binary and the Python environment; elsewhere they show as
-//! ignored. Each test has a cluster of its own and holds several assertions, because a cluster takes seconds.
+//! Run them with `cargo xtask test`, which provides the binary and the Python environment; otherwise they are ignored.
+//! Each test starts its own cluster, which takes seconds, so a test makes several assertions.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod audit;

@@ -1,1 +1,1 @@
-//! An empty library: the tests of whole clusters are in `it/`, and their harness is the crate `testkit`.
+//! An empty library. The cluster tests are in `it/`, and their harness is the `testkit` crate.

@@ -7,8 +7,8 @@ use crate::Generator;
 use crate::declarations::{SECRET, UNPRINTED};
 use crate::names::{in_aws_words, with_small_letter};
 
-/// Members of requests and answers that the audit trail may show, by AWS's names. A member that is not here stays out of
-/// every record, those of its structure too.
+/// The allowlist of request and response fields for audit records, by AWS name. An unlisted field is never recorded,
+/// and neither is anything nested in it.
 pub(crate) const RECORDED: &[&str] = &[
     "AWSAccountId",
     "AccessKey",
@@ -275,7 +275,7 @@ pub(crate) const RECORDED: &[&str] = &[
 ];
 
 impl Generator {
-    /// Writes the names of the members that records may show.
+    /// Generates the audit field allowlist.
     pub(crate) fn recorded(&mut self) -> Result<(), Box<dyn Error>> {
         let hidden: Vec<String> = SECRET.iter().chain(UNPRINTED).map(|name| in_aws_words(name)).collect();
         if let Some(name) = RECORDED.iter().find(|name| hidden.iter().any(|hidden| hidden == *name)) {

@@ -1,6 +1,6 @@
 //! The files to compile, and the facts about operations and fields that protobuf cannot express.
 
-/// Modules for the inputs, with the files that declare them.
+/// The generated input modules and their source files.
 pub(crate) const MODULES: &[(&str, &str)] = &[
     ("secrets", "conclave/secrets/v1/secrets.proto"),
     ("keys", "conclave/keys/v1/keys.proto"),
@@ -19,10 +19,10 @@ pub(crate) const MODULES: &[(&str, &str)] = &[
     ("login_profiles", "conclave/identity/v1/login_profiles.proto"),
     ("console", "conclave/console/v1/console.proto"),
 ];
-/// Members that only AWS has.
+/// Declares the fields that exist only in the AWS API.
 pub(crate) const ONLY_AWS: &str = "only_aws.proto";
 
-/// gRPC services whose operations AWS has too, with the name of AWS's service in signatures.
+/// gRPC services that mirror an AWS service, with that service's SigV4 signing name.
 pub(crate) const AWS_SERVICES: &[(&str, &str)] = &[
     ("conclave.secrets.v1.Secrets", "secretsmanager"),
     ("conclave.keys.v1.Keys", "kms"),
@@ -36,7 +36,7 @@ pub(crate) const AWS_SERVICES: &[(&str, &str)] = &[
     ("conclave.topics.v1.Topics", "sns"),
     ("conclave.logs.v1.Logs", "logs"),
 ];
-/// Operations of those services that AWS does not have.
+/// Operations of those services that have no AWS counterpart.
 pub(crate) const NOT_OF_AWS: &[&str] = &[
     "BindCertificate",
     "UnbindCertificate",
@@ -49,7 +49,7 @@ pub(crate) const NOT_OF_AWS: &[&str] = &[
     "SearchEvents",
 ];
 
-/// Parts of names that AWS spells in another way than `proto/`.
+/// Name fragments that AWS spells differently from `proto/`.
 pub(crate) const SPELLINGS: &[(&str, &str)] = &[
     ("Mfa", "MFA"),
     ("Oidc", "OpenIDConnect"),
@@ -61,15 +61,15 @@ pub(crate) const SPELLINGS: &[(&str, &str)] = &[
     ("RotationLambdaArn", "RotationLambdaARN"),
     ("TrailArn", "TrailARN"),
     ("OkActions", "OKActions"),
-    // CloudTrail has both spellings in one API.
+    // CloudTrail mixes upper and lower camel case in one API.
     ("TrailList", "trailList"),
     ("TrailNameList", "trailNameList"),
     ("IncludeShadowTrails", "includeShadowTrails"),
 ];
-/// The package whose service spells `ResourceARN`, and the one whose members begin with a small letter.
+/// Packages with special naming: CloudWatch spells `ResourceARN`, and Logs uses lower camel case.
 pub(crate) const CLOUDWATCH: &str = "conclave.monitoring.v1";
 pub(crate) const LOGS: &str = "conclave.logs.v1";
-/// Secret members of requests. They are zeroed after use.
+/// Request fields that hold secrets. They are zeroized after use.
 pub(crate) const SECRET: &[&str] = &[
     "authentication_code1",
     "authentication_code2",
@@ -87,9 +87,9 @@ pub(crate) const SECRET: &[&str] = &[
     "token_code",
     "web_identity_token",
 ];
-/// Members that are no secrets and yet are not printed, beside encryption contexts.
+/// Fields that are not secrets but are omitted from `Debug` output, as encryption contexts are.
 pub(crate) const UNPRINTED: &[&str] = &["endpoint", "grant_token", "grant_tokens"];
-/// Members without `optional` that are present when they are empty: AWS lets them be empty, and requires them.
+/// Fields without `optional` that count as present when empty, because AWS requires them but allows them to be empty.
 pub(crate) const PRESENT_WHEN_EMPTY: &[&str] = &[
     "conclave.secrets.v1.Tag.value",
     "conclave.secrets.v1.ExternalSecretRotationMetadataItem.key",
@@ -104,8 +104,8 @@ pub(crate) const PRESENT_WHEN_EMPTY: &[&str] = &[
     "conclave.identity.v1.ContextEntry.context_key_type",
     "conclave.identity.v1.UpdateOidcProviderThumbprintRequest.thumbprint_list",
 ];
-/// Members with `optional` that are absent when they are empty too: loops over pages begin with an empty token, and a
-/// version to read that is not chosen is often an empty text.
+/// `optional` fields that count as absent when empty. Pagination loops start with an empty token, and clients often
+/// send an empty string for an unspecified version.
 pub(crate) const ABSENT_WHEN_EMPTY: &[&str] = &["marker", "next_token", "version_id", "version_stage"];
-/// Lists of texts whose entries AWS puts into a structure with one member.
+/// String lists whose entries AWS wraps in a single-field structure.
 pub(crate) const WITHIN: &[(&str, &str)] = &[("policy_arns", "arn")];

@@ -11,7 +11,7 @@ use crate::declarations::{MODULES, SECRET, UNPRINTED};
 use crate::names::{aws_name, operation_name, path};
 use crate::schema::{inner_message, is_timestamp, wrapped};
 
-/// A member of an input: its type, and the variant of `Slot` that gives access to it.
+/// A field of an input: its Rust type and the `Slot` variant that exposes it.
 #[derive(Clone, PartialEq)]
 pub(crate) struct Member {
     type_name: String,
@@ -19,7 +19,7 @@ pub(crate) struct Member {
 }
 
 impl Generator {
-    /// Writes the inputs, a module for each file.
+    /// Generates the input types, in one module per file.
     pub(crate) fn inputs(&mut self) -> Result<(), Box<dyn Error>> {
         let places: BTreeMap<String, usize> =
             self.sorted().into_iter().enumerate().map(|(at, key)| (key.2, at)).collect();
@@ -44,7 +44,6 @@ impl Generator {
         Ok(())
     }
 
-    /// Writes an input.
     fn input(
         &mut self,
         type_name: &str,
@@ -86,12 +85,12 @@ impl Generator {
         Ok(())
     }
 
-    /// The members of an input. Structures that they hold are written first.
+    /// Returns the fields of an input, first generating the nested types that they need.
     fn members(&mut self, module: &'static str, message: &MessageDescriptor) -> Result<Vec<Member>, Box<dyn Error>> {
         self.fields(message).iter().map(|field| self.member(module, field)).collect()
     }
 
-    /// Writes the input that a structure in requests is, and tells its module. Structures of one name are one type.
+    /// Generates the input type of a nested message and returns its module. Messages with the same name share one type.
     fn structure(&mut self, module: &'static str, message: &MessageDescriptor) -> Result<&'static str, Box<dyn Error>> {
         let type_name = format!("{}Input", message.name());
         let members = self.members(module, message)?;
@@ -109,7 +108,7 @@ impl Generator {
         Ok(module)
     }
 
-    /// The member of an input that a field is.
+    /// Maps a protobuf field to an input field.
     fn member(&mut self, module: &'static str, field: &FieldDescriptor) -> Result<Member, Box<dyn Error>> {
         let inner = wrapped(field).unwrap_or_else(|| field.clone());
         let member = |type_name: &str, slot| Ok(Member { type_name: type_name.to_owned(), slot });
@@ -140,7 +139,7 @@ impl Generator {
         self.comments.get(&(file.to_owned(), path.to_vec())).cloned().unwrap_or_default()
     }
 
-    /// The comment of a field as documentation, or else the name of the member.
+    /// Returns a field's proto comment as a doc comment, falling back to its AWS name.
     fn doc(&self, field: &FieldDescriptor) -> String {
         let comment = self.comment(field.parent_message().parent_file().name(), field.path());
         let comment = if comment.is_empty() { format!("`{}`.", aws_name(field)) } else { comment };
@@ -148,7 +147,7 @@ impl Generator {
     }
 }
 
-/// Tells whether a structure has a secret, or holds one that has.
+/// Returns whether a message contains a secret field, at any depth.
 fn holds_secret(message: &MessageDescriptor) -> bool {
     let is_secret = |field: FieldDescriptor| {
         SECRET.contains(&field.name()) || inner_message(&field).is_some_and(|inner| holds_secret(&inner))

@@ -46,9 +46,9 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 struct Generator {
     pool: DescriptorPool,
-    /// Comments by file and place.
+    /// Proto comments, by file and source location path.
     comments: BTreeMap<(String, Vec<i32>), String>,
-    /// Structures in inputs that are written, with their modules and members.
+    /// The nested input types generated so far, with their modules and fields.
     structures: BTreeMap<String, (&'static str, Vec<Member>)>,
     out: String,
 }

@@ -14,7 +14,7 @@ use crate::names::{aws_name, table, with_small_letter};
 use crate::schema::{inner_message, is_timestamp};
 
 impl Generator {
-    /// Writes the tables of all messages that methods have.
+    /// Generates the descriptors of all messages reachable from a method.
     pub(crate) fn messages(&mut self) -> Result<(), Box<dyn Error>> {
         let mut open: Vec<MessageDescriptor> =
             self.all_methods().iter().flat_map(|(method, _)| [method.input(), method.output()]).collect();
@@ -43,8 +43,8 @@ impl Generator {
     }
 }
 
-/// The names of an enumeration by their numbers, in lower case and without their common prefix. That of 0 is empty: it
-/// stands for an absent value.
+/// Returns an enum's value names by number, in lower case and without the common prefix. The name of 0 is empty and
+/// means absent.
 fn names(declared: &EnumDescriptor) -> Vec<String> {
     let values: Vec<_> = declared.values().collect();
     let numbers = values.iter().map(|value| usize::try_from(value.number()).ok());
@@ -56,7 +56,7 @@ fn names(declared: &EnumDescriptor) -> Vec<String> {
         .collect()
 }
 
-/// A row of a message's table.
+/// Generates the `Field` descriptor of a field.
 fn row(field: &FieldDescriptor) -> String {
     let is_only_aws = field.parent_message().package_name() == "only_aws";
     let number = if is_only_aws { 0 } else { field.number() };

@@ -4,7 +4,7 @@ use protox::prost_reflect::{FieldDescriptor, MessageDescriptor, MethodDescriptor
 
 use crate::declarations::{AWS_SERVICES, CLOUDWATCH, LOGS, NOT_OF_AWS, SPELLINGS};
 
-/// The name of a message's table.
+/// Returns the name of a message's static descriptor.
 pub(crate) fn table(message: &MessageDescriptor) -> String {
     message.full_name().replace('.', "_").to_uppercase()
 }
@@ -23,7 +23,7 @@ pub(crate) fn operation_name(method: &MethodDescriptor) -> String {
     spelled(method.name().to_owned())
 }
 
-/// The name of a member in AWS's API.
+/// Returns a field's name in the AWS API.
 pub(crate) fn aws_name(field: &FieldDescriptor) -> String {
     let name = in_aws_words(field.name());
     match field.parent_message().package_name() {
@@ -38,7 +38,7 @@ pub(crate) fn in_aws_words(name: &str) -> String {
     spelled(name.split('_').map(capital).collect())
 }
 
-/// The name of a member in the records of CloudTrail.
+/// Converts an AWS field name to the form used in CloudTrail records.
 pub(crate) fn with_small_letter(name: &str) -> String {
     name[..1].to_lowercase() + &name[1..]
 }

@@ -10,13 +10,13 @@ use crate::Generator;
 use crate::names::{aws_service, operation_name, path, table};
 
 impl Generator {
-    /// The operations in their order: by service of AWS, name and path.
+    /// Returns the operations, sorted by AWS service, name and path.
     pub(crate) fn sorted(&self) -> BTreeSet<(Option<&'static str>, String, String)> {
         let key = |(method, _): (MethodDescriptor, _)| (aws_service(&method), operation_name(&method), path(&method));
         self.methods().into_iter().map(key).collect()
     }
 
-    /// Writes the table of operations, and their places by path.
+    /// Generates the operation table and its index by path.
     pub(crate) fn operations(&mut self) -> Result<(), Box<dyn Error>> {
         let sorted = self.sorted();
         let methods = self.methods().into_iter().map(|(method, _)| (path(&method), method));
@@ -46,7 +46,7 @@ impl Generator {
         Ok(())
     }
 
-    /// Writes the table of methods that answer with a stream.
+    /// Generates the table of server-streaming methods.
     pub(crate) fn streams(&mut self) -> std::fmt::Result {
         let methods = self.all_methods().into_iter().filter(|(method, _)| method.is_server_streaming());
         let rows = methods.map(|(method, _)| {

@@ -6,9 +6,9 @@ use crate::Generator;
 use crate::declarations::MODULES;
 
 impl Generator {
-    /// The operations, with their modules.
+    /// Returns the unary methods, with their modules.
     pub(crate) fn methods(&self) -> Vec<(MethodDescriptor, &'static str)> {
-        // A stream is no operation: it has an answer without an end.
+        // A streaming method is not an operation, because its response never ends.
         self.all_methods().into_iter().filter(|(method, _)| !method.is_server_streaming()).collect()
     }
 
@@ -22,7 +22,7 @@ impl Generator {
         MODULES.iter().flat_map(of_file).collect()
     }
 
-    /// The fields of a message, and those that only AWS has.
+    /// Returns a message's fields, followed by its AWS-only fields.
     pub(crate) fn fields(&self, message: &MessageDescriptor) -> Vec<FieldDescriptor> {
         let more = self.pool.get_message_by_name(&format!("only_aws.{}", message.name()));
         let more = more.filter(|more| more != message);
@@ -30,7 +30,7 @@ impl Generator {
     }
 }
 
-/// The comments in a file, by the places of what they stand in front of.
+/// Returns a file's leading comments, keyed by the location of the item that they precede.
 pub(crate) fn comments(file: &FileDescriptor) -> Vec<((String, Vec<i32>), String)> {
     let info = file.file_descriptor_proto().source_code_info.iter();
     let commented = info.flat_map(|info| &info.location).filter_map(|location| {
@@ -40,7 +40,7 @@ pub(crate) fn comments(file: &FileDescriptor) -> Vec<((String, Vec<i32>), String
     commented.collect()
 }
 
-/// The list in a message that holds nothing else, so that a list can be present and empty.
+/// Returns the inner list if the field is a wrapper message, which lets a list be present but empty.
 pub(crate) fn wrapped(field: &FieldDescriptor) -> Option<FieldDescriptor> {
     let message =
         inner_message(field).filter(|message| !field.is_list() && !field.is_map() && message.fields().len() == 1)?;

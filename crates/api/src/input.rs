@@ -1,4 +1,4 @@
-//! Inputs, for readers that do not know their types.
+//! Type-erased access to request inputs, for protocol decoders.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -6,53 +6,42 @@ use std::fmt::Debug;
 
 use types::{Plaintext, Timestamp};
 
-/// A request, or a structure in one, as a front reads it: every member may be absent, and nothing is checked but its
-/// type.
+/// A decoded request, or a structure nested in one. Every field is optional, and only its type has been checked.
 ///
-/// A reader goes by the [`Message`](crate::Message) that declares the input, so each protocol is read by one piece of
-/// code, which is compiled once.
+/// Decoders are driven by the [`Message`](crate::Message) that declares the input, so each protocol needs a single
+/// decoder, compiled once.
 pub trait Input: Any + Debug + Send {
-    /// The member at this place among the fields of the message.
+    /// Returns the field at this index in the message.
     fn slot(&mut self, place: usize) -> Option<Slot<'_>>;
 }
 
-/// The input of an operation.
+/// The top-level input of an operation.
 pub trait RequestInput: Input + Default {
-    /// Place of the operation among [`OPERATIONS`](crate::OPERATIONS).
+    /// The operation's index in [`OPERATIONS`](crate::OPERATIONS).
     const OPERATION: usize;
 }
 
-/// A member of an input.
+/// A mutable reference to a field of an input.
 #[expect(missing_debug_implementations, reason = "some members are secret")]
 pub enum Slot<'a> {
-    /// A text.
     Text(&'a mut Option<String>),
-    /// A secret text, or secret bytes.
+    /// A secret string or secret bytes.
     Secret(&'a mut Option<Plaintext>),
-    /// A truth value.
     Flag(&'a mut Option<bool>),
-    /// A whole number.
     Whole(&'a mut Option<i64>),
-    /// A number with a fraction.
     Number(&'a mut Option<f64>),
-    /// A list of such numbers.
     Numbers(&'a mut Option<Vec<f64>>),
-    /// Bytes.
     Blob(&'a mut Option<Vec<u8>>),
-    /// A moment.
     Moment(&'a mut Option<Timestamp>),
-    /// A list of texts.
     Texts(&'a mut Option<Vec<String>>),
-    /// Texts by texts.
     Map(&'a mut Option<BTreeMap<String, String>>),
-    /// A structure.
+    /// A nested structure.
     One(&'a mut dyn Structure),
     /// A list of structures.
     Many(&'a mut dyn Structures),
 }
 
 impl Slot<'_> {
-    /// Tells whether the member is present.
     pub fn is_some(&self) -> bool {
         match self {
             Self::Text(text) => text.is_some(),
@@ -70,7 +59,7 @@ impl Slot<'_> {
         }
     }
 
-    /// Makes a member that is absent present and empty.
+    /// Sets an absent field to its empty value.
     pub fn fill(&mut self) {
         match self {
             Self::Text(text) => _ = text.get_or_insert_default(),
@@ -89,12 +78,11 @@ impl Slot<'_> {
     }
 }
 
-/// A member that is a structure.
+/// A field that holds a nested structure.
 pub trait Structure {
-    /// Tells whether the member is present.
     fn is_some(&self) -> bool;
 
-    /// The structure, made present.
+    /// Returns the structure, inserting an empty one if it is absent.
     fn fill(&mut self) -> &mut dyn Input;
 }
 
@@ -108,18 +96,17 @@ impl<I: Input + Default> Structure for Option<I> {
     }
 }
 
-/// A member that is a list of structures.
+/// A field that holds a list of structures.
 pub trait Structures {
-    /// Tells whether the member is present.
     fn is_some(&self) -> bool;
 
-    /// Makes the list present.
+    /// Inserts an empty list if the field is absent.
     fn fill(&mut self);
 
-    /// Appends a structure without members.
+    /// Appends an empty structure and returns it.
     fn push(&mut self) -> &mut dyn Input;
 
-    /// Shows each structure.
+    /// Visits each structure.
     fn each(&mut self, to: &mut dyn FnMut(&mut dyn Input));
 }
 

@@ -1,10 +1,10 @@
-//! The API as `proto/` declares it, for the service and for its fronts.
+//! The API declared in `proto/`, shared by the service and its frontends.
 //!
-//! The build script reads the files of `proto/` and writes an input for each request, a table of operations, and tables
-//! of their messages. A front reads any request into its input by these tables, and writes any [`Output`]. So an
-//! operation is declared once, and no front has code for it.
+//! The build script generates an input type for each request, a table of operations, and descriptors of their messages.
+//! A frontend uses these tables to decode any request, and can encode any [`Output`]. Each operation is therefore
+//! declared once and needs no frontend code.
 //!
-//! Not here: protocols, which are the fronts' own, and the types of answers, which the service declares.
+//! Wire protocols belong to the frontends, and response types to the service.
 
 mod input;
 mod output;

@@ -1,4 +1,4 @@
-//! Answers, for writers that do not know their types.
+//! Type-erased access to responses, for protocol encoders.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,82 +11,70 @@ use types::{
     SecretName, StagingLabel, Tag, Timestamp, TrailChain, TrailFault, UniqueId, UserName, VersionId,
 };
 
-/// An answer, or a structure in one. [`answers!`](crate::answers) declares the members.
+/// A response, or a structure nested in one. [`answers!`](crate::answers) declares its fields.
 pub trait Output: Send {
-    /// Tells the members to a writer, in the order in which AWS has them.
+    /// Passes the fields to a writer, in AWS's order.
     fn members(&self, to: &mut dyn Writer);
 
-    /// Tells whether AWS's model has members of the answer, if only an empty list of them.
+    /// Returns whether AWS's model defines an output structure, even an empty one.
     fn has_members(&self) -> bool {
         true
     }
 }
 
-/// A front's writer of one structure.
+/// A frontend's encoder for one structure.
 pub trait Writer {
-    /// Tells whether the answer is for clients of AWS, where some answers have another shape.
+    /// Returns whether the response is for an AWS client. Some responses have a different shape there.
     fn is_aws(&self) -> bool;
 
-    /// Writes a member by the name that AWS gives it, or would give it. Absent members are left out.
+    /// Writes a field under its AWS-style name. Absent fields are omitted.
     fn member(&mut self, name: &'static str, value: Value<'_>);
 }
 
-/// A member's value.
+/// The value of a response field.
 #[derive(Clone, Copy)]
 #[expect(missing_debug_implementations, reason = "some values are secret")]
 pub enum Value<'a> {
-    /// None.
     Absent,
-    /// A text.
     Text(&'a str),
-    /// A text that is made when it is written.
+    /// A string that is formatted when it is written.
     Shown(&'a dyn Display),
-    /// A policy, which AWS percent-encodes in XML.
+    /// A policy document, which AWS percent-encodes in XML.
     Document(&'a str),
-    /// A secret text.
     SecretText(&'a Plaintext),
-    /// Secret bytes.
     SecretBlob(&'a Plaintext),
-    /// Bytes.
     Blob(&'a [u8]),
-    /// A truth value.
     Flag(bool),
-    /// A whole number.
     Whole(u64),
-    /// A finite number with a fraction.
+    /// A finite floating-point number.
     Number(f64),
-    /// A moment.
     Moment(Timestamp),
-    /// A structure.
     Object(&'a dyn Output),
-    /// A list.
     List(&'a dyn List),
-    /// Values by names.
     Map(&'a dyn Pairs),
 }
 
-/// Types that a member of an answer may have.
+/// Conversion to the value of a response field.
 pub trait Told {
-    /// The value to write.
     fn told(&self) -> Value<'_>;
 }
 
-/// Entries of a list.
+/// A type-erased list.
 pub trait List {
-    /// Tells each entry.
+    /// Visits each entry.
     fn each(&self, to: &mut dyn FnMut(Value<'_>));
 }
 
-/// Values with their names.
+/// A type-erased map with string keys.
 pub trait Pairs {
-    /// Tells each pair.
+    /// Visits each key and value.
     fn each(&self, to: &mut dyn FnMut(&str, Value<'_>));
 }
 
-/// Writes one entry of a list.
+/// Encodes one list entry.
 pub type TellEntry<T> = fn(&T, &mut dyn FnMut(Value<'_>));
 
-/// Entries that are written in another way than by themselves.
+/// A list whose entries are encoded by a custom function.
 #[expect(missing_debug_implementations, reason = "it lives for one statement")]
 pub struct Entries<'a, T>(pub &'a [T], pub TellEntry<T>);
 
@@ -102,15 +90,15 @@ impl<T> Told for Entries<'_, T> {
     }
 }
 
-/// A list that is left out when it is empty.
+/// Returns the list as a value that is omitted if empty.
 pub fn filled<T: Told>(list: &Vec<T>) -> Value<'_> {
     if list.is_empty() { Value::Absent } else { Value::List(list) }
 }
 
-/// Declares the members of answers: their names in AWS's API, and their values.
+/// Declares the fields of responses: their AWS names and their values.
 ///
-/// A member behind `aws` is told to clients of AWS alone, and one behind `ours` to those of gRPC alone. A field of the
-/// gRPC answer is found by the name, so it must be that of the field but for case and underscores.
+/// A field marked `aws` is sent only to AWS clients, and one marked `ours` only to gRPC clients. The gRPC field is
+/// looked up by name, so the two names must match except for case and underscores.
 #[macro_export]
 macro_rules! answers {
     (@ $to:ident $name:literal, $value:expr) => {
@@ -155,7 +143,7 @@ answers! {
     }
 }
 
-/// The answer of an operation that only says that it was done.
+/// The response of an operation that returns no data.
 impl Output for () {
     fn members(&self, _: &mut dyn Writer) {}
 
@@ -164,7 +152,7 @@ impl Output for () {
     }
 }
 
-/// The answer of an operation that is always refused.
+/// The response of an operation that always fails.
 impl Output for Infallible {
     fn members(&self, _: &mut dyn Writer) {
         match *self {}

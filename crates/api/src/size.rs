@@ -1,19 +1,19 @@
-//! Sizes of answers that no front has written yet, for pages that have to end in time.
+//! Estimates the encoded size of responses, so that pages stay within a size limit.
 
 use crate::{Output, Value, Writer};
 
-/// Bytes that the frame of a value has at most, and a date or a number with it.
+/// Upper bound on the framing of one value, including the payload of a number or timestamp.
 const FRAME_BYTES: usize = 16;
 
-/// The first entries of a page that have room in so many bytes; the very first has always room. Counted is what the
-/// message of gRPC takes, or a little more.
+/// Returns how many leading entries fit in `bytes`. The first entry always fits. Sizes are a slight overestimate of the
+/// gRPC encoding.
 pub fn fitting<T: Output>(entries: &[T], bytes: usize) -> usize {
     let mut left = bytes;
     let fits = |entry: &&T| left.checked_sub(size(*entry)).map(|rest| left = rest).is_some();
     entries.iter().take_while(fits).count().max(1).min(entries.len())
 }
 
-/// Bytes of an answer, or of a structure in one.
+/// Estimates the encoded size of a response or nested structure, in bytes.
 pub fn size(output: &dyn Output) -> usize {
     let mut counter = Counter(0);
     output.members(&mut counter);

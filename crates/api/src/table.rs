@@ -1,30 +1,27 @@
-//! Operations and messages, as far as fronts have to know them.
+//! Descriptors of operations and messages, used by the frontends.
 
 use types::limits;
 
 use crate::{ABSENT, Absent, BY_PATH, OPERATIONS, RECORDED, STREAMS};
 
-/// An operation of the API.
 #[derive(Debug)]
 pub struct Operation {
-    /// Name, which is AWS's where AWS has the operation.
+    /// The operation name. Matches AWS's if AWS has the operation.
     pub name: &'static str,
-    /// Service of AWS that has the operation too, by its name in signatures.
+    /// The SigV4 signing name of the AWS service that has this operation, if any.
     pub aws_service: Option<&'static str>,
-    /// Path of the gRPC method.
+    /// The gRPC method path.
     pub path: &'static str,
-    /// Place among [`OPERATIONS`]; of no meaning for those of [`ABSENT`].
+    /// The index in [`OPERATIONS`]. Meaningless for the operations in [`ABSENT`].
     pub place: usize,
-    /// Message that asks for it.
     pub request: &'static Message,
-    /// Message that answers it.
     pub response: &'static Message,
-    /// The answer, of an operation on things that the cluster never has.
+    /// The fixed response, if this is a stub operation.
     pub absent: Option<Absent>,
 }
 
 impl Operation {
-    /// Finds an operation by the service of AWS that has it, and its name there.
+    /// Looks up an operation by AWS service and name.
     pub fn of_aws(service: &str, name: &str) -> Option<&'static Self> {
         let wanted = (Some(service), name);
         let found = OPERATIONS.binary_search_by(|operation| (operation.aws_service, operation.name).cmp(&wanted));
@@ -32,42 +29,40 @@ impl Operation {
         found.map_or_else(|_| ABSENT.iter().find(is_wanted), |place| Some(&OPERATIONS[place]))
     }
 
-    /// Finds an operation by the path of its gRPC method.
+    /// Looks up an operation by gRPC method path.
     pub fn of_path(path: &str) -> Option<&'static Self> {
         let found = BY_PATH.binary_search_by_key(&path, |place| OPERATIONS[*place].path);
         found.ok().map(|at| &OPERATIONS[BY_PATH[at]])
     }
 }
 
-/// A method that answers with a stream, which is no operation: its answer has no end.
+/// A server-streaming method. It is not an [`Operation`], because its response never ends.
 #[derive(Debug)]
 pub struct Stream {
-    /// Path of the gRPC method.
+    /// The gRPC method path.
     pub path: &'static str,
-    /// Message that asks for it.
     pub request: &'static Message,
-    /// Message that the stream consists of.
+    /// The type of each message in the stream.
     pub response: &'static Message,
 }
 
 impl Stream {
-    /// Finds a method by its path.
     pub fn of_path(path: &str) -> Option<&'static Self> {
         STREAMS.iter().find(|stream| stream.path == path)
     }
 }
 
-/// A message of `proto/`.
+/// The descriptor of a message in `proto/`.
 #[derive(Debug)]
 pub struct Message {
-    /// Name with its package.
+    /// The fully qualified name.
     pub name: &'static str,
-    /// Fields, in the order of their numbers. Those that only AWS has come last.
+    /// The fields in field number order, followed by the AWS-only fields.
     pub fields: &'static [Field],
 }
 
 impl Message {
-    /// Entries that the lists of the message may have together, over the AWS API.
+    /// Returns the limit on the total number of list entries in the message, for the AWS API.
     pub fn most_entries(&self) -> usize {
         match self.name {
             "conclave.monitoring.v1.PutMetricDataRequest" | "conclave.monitoring.v1.GetMetricDataRequest" => {
@@ -78,28 +73,26 @@ impl Message {
     }
 }
 
-/// A field of a message.
+/// The descriptor of a field.
 #[derive(Debug)]
 pub struct Field {
-    /// Number in protobuf; 0 for a member that only AWS has.
+    /// The protobuf field number, or 0 for an AWS-only field.
     pub number: u32,
-    /// Name in the API of AWS.
+    /// The name in the AWS API.
     pub name: &'static str,
-    /// Type of the field, or of the entries of a list.
+    /// The type of the field, or of its entries if it is a list.
     pub kind: Kind,
-    /// Tells whether the field is a list or a map. A map is a list of messages with a key and a value.
+    /// True for lists and maps. A map is a list of key-value messages.
     pub is_list: bool,
-    /// Rule that tells absent from empty.
     pub presence: Presence,
-    /// Message that the field holds, if it holds one.
+    /// The nested message type, if any.
     pub message: Option<&'static Message>,
-    /// Name of the member under which AWS has each entry, of a list of structures with one member.
+    /// The field name under which AWS wraps each list entry in a single-field structure.
     pub within: Option<&'static str>,
-    /// Name in the audit trail, of a member that may stand there.
+    /// The name in audit records, or `None` if the field must not be recorded.
     pub recorded: Option<&'static str>,
 }
 
-/// Types of fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// `string`.
@@ -114,27 +107,26 @@ pub enum Kind {
     Whole,
     /// `double`.
     Number,
-    /// An enumeration. Inputs and answers have the name of a value, which stands here at its number.
+    /// An enum, with its value names indexed by number. Inputs and responses use the names.
     Enumeration(&'static [&'static str]),
     /// `google.protobuf.Timestamp`.
     Moment,
-    /// A message.
     Message,
 }
 
-/// Rules that tell an absent member from an empty one in protobuf.
+/// How to distinguish an absent field from an empty one in protobuf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// The message says whether the field is there.
+    /// The encoding tracks presence.
     Explicit,
-    /// A field that is empty is absent, whether or not the message says that it is there.
+    /// An empty field counts as absent, even if it was set explicitly.
     WhenFilled,
-    /// A field that is absent is empty.
+    /// An absent field counts as present and empty.
     Always,
 }
 
 impl Field {
-    /// The list in a message that holds nothing else, so that a list can be present and empty.
+    /// Returns the inner list if the field is a wrapper message, which lets a list be present but empty.
     pub fn wrapped(&self) -> Option<&'static Self> {
         match self.message?.fields {
             [only] if !self.is_list && only.is_list => Some(only),
@@ -143,7 +135,7 @@ impl Field {
     }
 }
 
-/// The name of an answer's member in the audit trail; `None` for a member that may not stand there.
+/// Returns a response field's name in audit records, or `None` if it must not be recorded.
 pub fn recorded(name: &str) -> Option<&'static str> {
     let place = RECORDED.binary_search_by_key(&name, |(name, _)| *name).ok()?;
     Some(RECORDED[place].1)

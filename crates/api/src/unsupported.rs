@@ -1,55 +1,48 @@
-//! Operations of AWS on things that a cluster never has, such as instance profiles and SSH keys, or never lets anybody
-//! do, such as switching its audit trail off.
+//! Stubs for AWS operations on entities that a cluster never has, such as instance profiles and SSH keys, and for
+//! operations that it never permits, such as disabling the audit trail.
 //!
-//! Clients ask for such things before they delete a user or a role. They get the answer of an AWS account that has
-//! none: an empty list, or NoSuchEntity. One line here declares such an operation. gRPC does not have them, and
-//! operations that would make such a thing are not served at all.
+//! Clients query such entities before they delete a user or a role. They get the response of an AWS account that has
+//! none: an empty list or NoSuchEntity. Each stub is declared in one line. The stubs are not available over gRPC, and
+//! operations that would create such entities are not served at all.
 
 use self::Subject::{Account, Role, Thing, User};
 use crate::{Field, Input, Kind, Message, Operation, Presence, Slot};
 
-/// An operation on things that a cluster never has: its name, its subject and its answer.
+/// A stub operation with a fixed response.
 #[derive(Clone, Copy, Debug)]
 pub struct Absent {
-    /// Name in policies: `service:Operation`.
+    /// The IAM action name, `service:Operation`.
     pub action: &'static str,
-    /// The subject that a caller needs the permission for. A user or a role must exist.
+    /// The resource that the caller is authorized against. A user or role must exist.
     pub subject: Subject,
-    /// The answer.
     pub answer: NoneThere,
 }
 
-/// Subjects of such operations.
+/// The resource that a stub operation is authorized against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// The account.
     Account,
-    /// The user of `UserName`, or the caller.
+    /// The user named by `UserName`, or else the caller.
     User,
-    /// The role of `RoleName`.
+    /// The role named by `RoleName`.
     Role,
-    /// The thing itself, whose ARN has this word for its kind.
+    /// The nonexistent entity itself, with this resource type in its ARN.
     Thing(&'static str),
 }
 
-/// Answers that say that there is nothing.
+/// The fixed response of a stub operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoneThere {
-    /// An empty list of this name, which is the last page where the listing has pages.
-    List {
-        /// Name of the list.
-        name: &'static str,
-        /// Tells whether the listing has pages.
-        has_pages: bool,
-    },
-    /// NoSuchEntity.
+    /// An empty list with this field name. If the operation is paginated, this is the last page.
+    List { name: &'static str, has_pages: bool },
+    /// A NoSuchEntity error.
     NoSuchEntity {
-        /// Member that names the thing. Without one it is the only one of its subject.
+        /// The request field that names the entity. `None` if the subject can have only one.
         member: Option<&'static str>,
-        /// Text of AWS, with `{}` in the place of the name.
+        /// AWS's message, with `{}` in place of the name.
         text: &'static str,
     },
-    /// UnsupportedOperation, with this text.
+    /// An UnsupportedOperation error with this message.
     Unsupported(&'static str),
 }
 
@@ -71,7 +64,7 @@ const TRAIL_STAYS: NoneThere = NoneThere::Unsupported(
     "The audit trail cannot be switched off or changed. Places that it is sent to stand in the server's configuration.",
 );
 
-/// Operations on things that a cluster never has, by their subjects.
+/// All stub operations, grouped by entity type.
 pub static ABSENT: &[Operation] = &[
     on("iam:ListAccountAliases", Account, pages("AccountAliases")),
     on("iam:DeleteAccountAlias", Account, no("AccountAlias", "The account alias {} cannot be found.")),
@@ -128,7 +121,7 @@ pub static ABSENT: &[Operation] = &[
     on("cloudtrail:PutInsightSelectors", Account, TRAIL_STAYS),
 ];
 
-/// The request of all these operations: members that name something. Other members are passed over.
+/// The request shared by all stub operations. It declares only the fields that name an entity; others are ignored.
 static REQUEST: Message = Message { name: "only_aws.Absent", fields: &NAMES };
 static RESPONSE: Message = Message { name: "only_aws.None", fields: &[] };
 static NAMES: [Field; 13] = [
@@ -185,12 +178,12 @@ const fn name(name: &'static str, recorded: &'static str) -> Field {
     }
 }
 
-/// The input of such an operation.
+/// The input of a stub operation.
 #[derive(Debug, Default)]
 pub struct AbsentInput([Option<String>; NAMES.len()]);
 
 impl AbsentInput {
-    /// Takes a member out.
+    /// Removes and returns a field.
     pub fn take(&mut self, member: &str) -> Option<String> {
         let place = NAMES.iter().position(|field| field.name == member)?;
         self.0.get_mut(place)?.take()

@@ -1,10 +1,11 @@
-//! The audit trail in a backup destination. This module defines the files; the caller stores and fetches them.
+//! Backup and restore of the audit trail. This module defines the file formats; the caller stores and fetches the
+//! files.
 //!
 //! A *series* is an incremental copy of the records of all nodes. It consists of immutable *segments* and of
-//! *manifests*. A manifest lists the segments, and holds the records that do not fill a segment yet.
+//! *manifests*. A manifest lists the segments and holds the records that do not fill a segment yet.
 //!
-//! A series has its own encryption keys, which every manifest carries under the barrier term that is active when it is
-//! written. The segments therefore stay readable after the cluster has retired the terms of their time.
+//! A series has its own encryption keys. Every manifest carries them, wrapped under the barrier term that was active
+//! when it was written. Segments therefore stay readable after the cluster retires older terms.
 
 mod export;
 mod format;

@@ -1,7 +1,8 @@
-//! Records in the form of CloudTrail, which tools for security events know. It is made when somebody reads a record.
+//! Renders audit records as CloudTrail events, the format that SIEM tools understand. Records are converted when they
+//! are read.
 //!
-//! Source: "CloudTrail record contents" and "CloudTrail userIdentity element" in the AWS CloudTrail user guide, and
-//! recorded events of AWS.
+//! Sources: "CloudTrail record contents" and "CloudTrail userIdentity element" in the AWS CloudTrail user guide, and
+//! events captured from AWS.
 
 mod sign_in;
 
@@ -13,14 +14,14 @@ use types::Timestamp;
 use crate::record::{Actor, ActorKind, Decided, Kind, Record, Resource, Session, Value};
 use crate::search::query::Located;
 
-/// Version of the form.
+/// CloudTrail's `eventVersion`.
 const VERSION: &str = "1.11";
-/// Region in which AWS records the events of services without regions.
+/// The region in which AWS records the events of global services.
 const GLOBAL_REGION: &str = "us-east-1";
 
-/// Writes a record as one line of JSON.
+/// Serializes a record as a single-line CloudTrail event.
 pub fn cloudtrail(located: &Located) -> String {
-    // Texts, numbers and maps of texts can always be written.
+    // Serializing strings, numbers and string-keyed maps cannot fail.
     serde_json::to_string(&Event::of(located)).unwrap_or_default()
 }
 
@@ -77,7 +78,7 @@ impl<'a> Event<'a> {
         let Located { record, event_id, .. } = located;
         let source = record.source();
         let is_call = record.kind == Kind::Call;
-        // KMS tells of its own events elsewhere than Secrets Manager.
+        // Unlike Secrets Manager, KMS puts the details of its service events in `serviceEventDetails`.
         let has_details = !is_call && source.starts_with("kms.");
         let itself = invoked_by(&source);
         let failure = record.failure.as_ref();
@@ -119,7 +120,7 @@ fn is_global(source: &str) -> bool {
     ["iam.amazonaws.com", "sts.amazonaws.com"].contains(&source)
 }
 
-/// Name that a service has as the caller of its own events.
+/// Returns the `invokedBy` name that a service uses in its own events.
 fn invoked_by(source: &str) -> &'static str {
     match source {
         "secretsmanager.amazonaws.com" => "secretsmanager.amazonaws.com",
@@ -128,7 +129,7 @@ fn invoked_by(source: &str) -> &'static str {
     }
 }
 
-/// A moment in whole seconds, as events have it.
+/// Formats a timestamp with one-second precision, as CloudTrail does.
 fn dated(moment: Timestamp) -> Option<String> {
     let seconds = i64::try_from(moment.as_millis() / 1_000).ok()?;
     Date::from_second(seconds).ok().map(|date| date.to_string())
@@ -226,7 +227,7 @@ struct Subject<'a> {
 #[serde(rename_all = "camelCase")]
 struct Attributes {
     creation_date: Option<String>,
-    /// A truth value that AWS writes as a text.
+    /// AWS encodes this boolean as a string.
     mfa_authenticated: &'static str,
 }
 
@@ -271,7 +272,7 @@ impl<'a> Object<'a> {
     }
 }
 
-/// Facts that AWS's records do not have, beside those that they have.
+/// `additionalEventData`: AWS's fields, followed by Conclave's extensions.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct More<'a> {
@@ -332,11 +333,11 @@ impl<'a> Decision<'a> {
     }
 }
 
-/// Members by names, in their order.
+/// Named fields, serialized as a map in their original order.
 struct Members<'a>(&'a [(String, Value)]);
 
 impl<'a> Members<'a> {
-    /// The members; `None` for none, which AWS writes as `null`.
+    /// Returns `None` for an empty list, which AWS writes as `null`.
     fn of(members: &'a [(String, Value)]) -> Option<Self> {
         (!members.is_empty()).then_some(Self(members))
     }

@@ -1,4 +1,4 @@
-//! Records for the tests of this crate.
+//! Sample records for this crate's tests.
 
 use types::{AccountId, Timestamp, TlsDetails};
 
@@ -14,7 +14,7 @@ pub(crate) fn account() -> AccountId {
     AccountId::from_number(42).unwrap()
 }
 
-/// A read of a secret, as most records are, at a time in milliseconds.
+/// Returns a typical record: a secret read at `time`, in milliseconds.
 pub(crate) fn read(time: u64) -> Record {
     let arn = "arn:aws:secretsmanager:us-east-1:000000000042:secret:prod/db-a1B2c3";
     Record {
@@ -58,7 +58,7 @@ pub(crate) fn read(time: u64) -> Record {
     }
 }
 
-/// A record with every member.
+/// Returns a record with every field set.
 pub(crate) fn full() -> Record {
     let record = read(9);
     let issuer =
@@ -96,7 +96,6 @@ pub(crate) fn full() -> Record {
     }
 }
 
-/// The message of a record.
 pub(crate) fn encoded(record: &Record) -> Vec<u8> {
     let mut bytes = Vec::new();
     crate::record::encode::record(&mut bytes, record);

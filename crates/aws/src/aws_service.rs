@@ -1,13 +1,13 @@
-//! The services of AWS that this front speaks for, and the differences between their protocols.
+//! The emulated AWS services and the differences between their protocols.
 //!
-//! One endpoint serves them all. The target of a request, or the version in its form, says which service is meant, and
-//! the signature must be scoped to that service: a request that was signed for one service is never good for another.
+//! One endpoint serves them all. The `X-Amz-Target` header or the form's `Version` selects the service, and the
+//! signature must be scoped to it: a request signed for one service is never valid for another.
 
 use http::HeaderMap;
 use http::header::ACCEPT;
 use types::ErrorCode;
 
-/// A service, as targets and signatures name it.
+/// An AWS service, as named in targets and signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AwsService {
     SecretsManager,
@@ -20,35 +20,33 @@ pub(crate) enum AwsService {
     Logs,
 }
 
-/// Protocol of a request. CloudWatch has three, and every other service one.
+/// The wire protocol of a request. CloudWatch supports three, and every other service one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
     /// AWS JSON 1.1.
     Json,
     /// AWS JSON 1.0.
     Json10,
-    /// Smithy's RPC v2 in CBOR.
+    /// Smithy RPC v2 CBOR.
     Cbor,
-    /// A form, answered in XML.
+    /// AWS Query: a form-encoded request with an XML response.
     Query,
 }
 
-/// Format of an answer.
+/// The format of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
     /// AWS JSON 1.1.
     AwsJson,
     /// AWS JSON 1.0.
     AwsJson10,
-    /// CBOR.
     Cbor,
-    /// XML.
     Xml,
-    /// The members of the XML, in JSON.
+    /// The structure of the XML response, as JSON.
     Json,
 }
 
-/// Returns whether a client accepts answers in JSON.
+/// Returns whether the client accepts JSON responses.
 pub(crate) fn accepts_json(headers: &HeaderMap) -> bool {
     let accepted = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
     let mut types = accepted.flat_map(|value| value.split(',')).filter_map(|one| one.split(';').next());
@@ -56,7 +54,7 @@ pub(crate) fn accepts_json(headers: &HeaderMap) -> bool {
 }
 
 impl AwsService {
-    /// Format of its answers. STS has two, and a client that accepts JSON gets it.
+    /// Returns the response format. STS responds in JSON instead of XML if the client accepts it.
     pub(crate) const fn format(self, protocol: Protocol, accepts_json: bool) -> Format {
         match (protocol, self) {
             (Protocol::Json10, Self::CloudWatch) => Format::AwsJson10,
@@ -67,7 +65,7 @@ impl AwsService {
         }
     }
 
-    /// Name in the scope of a signature.
+    /// Returns the service name used in a signature's credential scope.
     pub(crate) const fn signing_name(self) -> &'static str {
         match self {
             Self::SecretsManager => "secretsmanager",
@@ -81,13 +79,13 @@ impl AwsService {
         }
     }
 
-    /// Returns whether the service is the same in all regions. SDKs sign for such a service in the first region of AWS,
-    /// even if another region is configured; for STS only the older ones do.
+    /// Returns whether the service is global. SDKs sign requests to a global service for `us-east-1` even if another
+    /// region is configured. For STS, only older SDKs do.
     pub(crate) const fn is_global(self) -> bool {
         matches!(self, Self::Iam | Self::Sts)
     }
 
-    /// The version of its API in forms.
+    /// Returns the API version used in Query requests.
     pub(crate) const fn version(self) -> Option<&'static str> {
         match self {
             Self::SecretsManager | Self::Kms | Self::CloudTrail | Self::Logs => None,
@@ -98,7 +96,7 @@ impl AwsService {
         }
     }
 
-    /// The namespace of its answers in XML.
+    /// Returns the XML namespace of responses.
     pub(crate) const fn namespace(self) -> &'static str {
         match self {
             Self::Sts => "https://sts.amazonaws.com/doc/2011-06-15/",
@@ -110,13 +108,13 @@ impl AwsService {
         }
     }
 
-    /// Parts of its targets before the last dot.
+    /// Returns the accepted `X-Amz-Target` prefixes, the part before the last dot.
     pub(crate) const fn target_prefixes(self) -> &'static [&'static str] {
         match self {
             Self::SecretsManager => &["secretsmanager"],
-            // The name that KMS had before it was one.
+            // The original internal name of KMS.
             Self::Kms => &["TrentService"],
-            // The second one is that of Python's SDK and of the AWS CLI.
+            // The Python SDK and the AWS CLI use the second prefix.
             Self::CloudTrail => &["CloudTrail_20131101", "com.amazonaws.cloudtrail.v20131101.CloudTrail_20131101"],
             Self::CloudWatch => &["GraniteServiceVersion20100801"],
             Self::Logs => &["Logs_20140328"],
@@ -124,20 +122,20 @@ impl AwsService {
         }
     }
 
-    /// The service of a target's first part.
+    /// Returns the service for an `X-Amz-Target` prefix.
     pub(crate) fn of_target(prefix: &str) -> Option<Self> {
         let services = [Self::SecretsManager, Self::Kms, Self::CloudTrail, Self::CloudWatch, Self::Logs];
         services.into_iter().find(|service| service.target_prefixes().contains(&prefix))
     }
 
-    /// The service that has that version in forms.
+    /// Returns the service for a Query API version.
     pub(crate) fn of_version(version: &str) -> Option<Self> {
         [Self::Iam, Self::Sts, Self::CloudWatch, Self::Sns]
             .into_iter()
             .find(|service| service.version() == Some(version))
     }
 
-    /// Name of an error.
+    /// Returns this service's name for an error.
     pub(crate) const fn error_name(self, code: ErrorCode) -> &'static str {
         match self {
             Self::SecretsManager | Self::CloudTrail => code.aws_name(),
@@ -145,7 +143,7 @@ impl AwsService {
                 ErrorCode::InternalService | ErrorCode::OutcomeUnknown => "KMSInternalException",
                 _ => code.aws_name(),
             },
-            // Of all errors of STS, those about the tags of a session have this name.
+            // STS uses this name only for errors about session tags.
             Self::Sts if matches!(code, ErrorCode::InvalidParameter) => "InvalidParameterValue",
             Self::Iam | Self::Sts => query_error_name(code),
             Self::CloudWatch => match code {
@@ -177,12 +175,11 @@ impl AwsService {
         }
     }
 
-    /// The side that an error is the fault of, in the words of the services that speak in forms.
+    /// Returns the Query protocol's fault type for an error: `Sender` or `Receiver`.
     pub(crate) const fn at_fault(self, code: ErrorCode) -> &'static str {
         if self.http_status(code) >= 500 { "Receiver" } else { "Sender" }
     }
 
-    /// The HTTP status of an error.
     pub(crate) const fn http_status(self, code: ErrorCode) -> u16 {
         match (self, code) {
             (
@@ -200,8 +197,8 @@ impl AwsService {
         }
     }
 
-    /// Returns whether it spells the message of an error with a capital: Secrets Manager and CloudTrail do for those of
-    /// their models, and KMS never.
+    /// Returns whether an error uses the key `Message` instead of `message`. Secrets Manager and CloudTrail do for
+    /// their modelled errors, and KMS never does.
     pub(crate) const fn spells_message_with_capital(self, code: ErrorCode) -> bool {
         match self {
             Self::SecretsManager | Self::CloudTrail => code.is_modelled(),
@@ -210,8 +207,8 @@ impl AwsService {
     }
 }
 
-/// The name of an error's shape in CloudWatch's model. Its JSON and its CBOR have that, and a header has the name of
-/// the forms.
+/// Returns an error's shape name in CloudWatch's model. JSON and CBOR bodies carry this name, and a header carries the
+/// Query name.
 pub(crate) const fn cloudwatch_shape(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::InvalidParameter | ErrorCode::InvalidRequest => "InvalidParameterValueException",
@@ -223,7 +220,7 @@ pub(crate) const fn cloudwatch_shape(code: ErrorCode) -> &'static str {
     }
 }
 
-/// The services that speak in forms have names without `Exception` for what the others call the same.
+/// Returns an error's name in the Query services, which mostly omit the `Exception` suffix.
 const fn query_error_name(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::AccessDenied => "AccessDenied",

@@ -1,4 +1,5 @@
-//! The body of a request: whole, bounded in bytes and in time, and zeroed afterwards, since it may hold a value.
+//! Reads a complete request body, with size and time limits. The buffer is zeroized afterwards, since it may contain a
+//! secret.
 
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
@@ -8,13 +9,14 @@ use tokio::time::timeout;
 use types::{ApiError, ErrorCode, limits};
 use zeroize::Zeroizing;
 
-/// Bytes that are reserved before any have come, even if a greater length is announced.
+/// Maximum initial allocation, even if the client announces a greater length.
 const FIRST_BYTES: usize = 16 << 10;
 
-/// Reads the whole body, which is kept within what `held` has.
+/// Reads the whole body and charges it to `held`.
 ///
 /// # Errors
-/// RequestTooLarge; ServiceUnavailable when there is no room; RequestTimeout; Serialization when the client breaks off.
+/// RequestTooLarge or RequestTimeout if a limit is exceeded, ServiceUnavailable if the node has no memory left for
+/// requests, and Serialization if the client aborts.
 pub(crate) async fn read(body: Body, held: &Held) -> Result<Zeroizing<Vec<u8>>, ApiError> {
     match timeout(limits::BODY_TIMEOUT, collect(body, held)).await {
         Ok(result) => result,
@@ -41,7 +43,7 @@ async fn collect(mut body: Body, held: &Held) -> Result<Zeroizing<Vec<u8>>, ApiE
     Ok(whole)
 }
 
-/// Appends like a vector, but leaves no copy behind when it has to move.
+/// Appends to the buffer, zeroizing the old allocation if it has to grow.
 pub(crate) fn append(whole: &mut Zeroizing<Vec<u8>>, more: &[u8]) {
     let needed = whole.len() + more.len();
     if needed > whole.capacity() {
@@ -52,7 +54,8 @@ pub(crate) fn append(whole: &mut Zeroizing<Vec<u8>>, more: &[u8]) {
     whole.extend_from_slice(more);
 }
 
-/// Many a client reads no answer before it has sent its body, so a body that is not far too large is read to its end.
+/// Returns RequestTooLarge after draining the body, unless it is far too large. Many clients do not read the response
+/// until they have sent the whole body.
 async fn too_large(mut body: Body, announced: usize) -> ApiError {
     let mut left = Some(limits::DISCARDED_BODY_BYTES).filter(|most| announced <= *most);
     while let Some(bytes) = left {
@@ -74,7 +77,7 @@ mod tests {
 
     use super::*;
 
-    /// A body of no announced length.
+    /// Returns a body without a declared length.
     fn pieces(pieces: impl IntoIterator<Item = Bytes>) -> Body {
         let pieces: VecDeque<_> = pieces.into_iter().collect();
         Body::from_stream(stream::iter(pieces.into_iter().map(Ok::<_, io::Error>)))

@@ -1,6 +1,6 @@
-//! Smithy's RPC v2 in CBOR, which the newer clients of CloudWatch speak.
+//! The Smithy RPC v2 CBOR protocol, which newer CloudWatch clients use.
 //!
-//! No operation of CloudWatch has a secret, so a body is read into a tree, and an answer is written from one.
+//! No CloudWatch operation carries a secret, so requests and responses can go through an intermediate tree.
 
 use api::{Field, Input, Message, Output, Slot, Value, Writer};
 use bytes::Bytes;
@@ -11,24 +11,23 @@ use types::{ApiError, ErrorCode, Timestamp, limits};
 
 use crate::json::Seconds;
 
-/// Value of the header `smithy-protocol`, in requests and in answers.
+/// Value of the `smithy-protocol` header in requests and responses.
 pub(crate) const PROTOCOL: &str = "rpc-v2-cbor";
-/// The type of requests and answers.
 pub(crate) const MEDIA_TYPE: &str = "application/cbor";
-/// The tag of a moment in seconds since 1970. Source: RFC 8949, 3.4.2.
+/// CBOR tag for a timestamp in seconds since the Unix epoch. Source: RFC 8949, 3.4.2.
 const EPOCH: u64 = 1;
 /// The initial byte of a double-precision float.
 const DOUBLE: u8 = 0xfb;
 
-/// Reads a whole body into an input. Members that the API does not know are skipped.
+/// Decodes a body into an input, skipping unknown fields.
 ///
 /// # Errors
-/// Serialization, which echoes nothing; Validation for more entries than the operation takes.
+/// Serialization, which never echoes the input, or Validation if there are more entries than the operation allows.
 pub(crate) fn read(mut body: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), ApiError> {
     if body.is_empty() {
         return Ok(());
     }
-    // An item of one byte takes 32 in the tree, so the items are counted first. A member is two.
+    // A one-byte item takes 32 bytes in the tree, so count the items first. A field counts as two: key and value.
     if count_items(body) > 2 * message.most_entries() {
         let text = format!("The request has more than {} entries in its lists.", message.most_entries());
         return Err(ApiError::new(ErrorCode::Validation, text));
@@ -42,7 +41,7 @@ pub(crate) fn read(mut body: &[u8], message: &Message, input: &mut dyn Input) ->
     })
 }
 
-/// Counts the heads of items in a body, without a look at their nesting.
+/// Counts the item heads in a body, ignoring nesting.
 fn count_items(mut body: &[u8]) -> usize {
     let mut count = 0;
     while let Some((head, rest)) = body.split_first() {
@@ -54,7 +53,7 @@ fn count_items(mut body: &[u8]) -> usize {
         };
         let long =
             argument.iter().fold(0_usize, |length, byte| length.saturating_mul(256).saturating_add((*byte).into()));
-        // Bytes and texts have their content behind the head.
+        // Byte strings and text strings have their content after the head.
         let content = match major {
             2 | 3 if short < 24 => short.into(),
             2 | 3 => long,
@@ -94,13 +93,13 @@ fn member(item: Item, field: &Field, slot: Slot<'_>) -> Option<()> {
                 structure(entry, field.message?, many.push())?;
             }
         }
-        // No request of CloudWatch has one.
+        // No CloudWatch request has a field of these types.
         Slot::Secret(_) | Slot::Blob(_) | Slot::Map(_) => return None,
     }
     Some(())
 }
 
-/// A float. Encoders write a whole one as an integer.
+/// Reads a float. Encoders write integral values as integers.
 fn number(item: &Item) -> Option<f64> {
     item.as_float().or_else(|| item.as_integer().map(|whole| i128::from(whole) as f64))
 }
@@ -110,7 +109,7 @@ fn moment(item: &Item) -> Option<Timestamp> {
     Seconds.visit_f64::<serde::de::value::Error>(number(seconds)?).ok()
 }
 
-/// Writes an answer.
+/// Encodes a response.
 pub(crate) fn write(output: &dyn Output) -> Bytes {
     let mut bytes = Vec::new();
     append(&item(Value::Object(output)), &mut bytes);
@@ -144,10 +143,10 @@ fn append(item: &Item, bytes: &mut Vec<u8>) {
     }
 }
 
-/// The CBOR of a value.
+/// Encodes a value as CBOR.
 pub(crate) fn encoded(value: &impl Serialize) -> Vec<u8> {
     let mut bytes = Vec::new();
-    // A vector takes all bytes.
+    // Writing to a vector cannot fail.
     ciborium::into_writer(value, &mut bytes).map_or_else(|_| Vec::new(), |()| bytes)
 }
 

@@ -1,12 +1,12 @@
-//! One request: read, check, decode, ask the service, answer.
+//! Handles one AWS API request: reads it, checks it, decodes it, calls the service and writes the response.
 //!
-//! A request in JSON or CBOR names its operation in its head, and the others in their form.
+//! JSON and CBOR requests name their operation in the request head, and Query requests in their form.
 //!
-//! The order of errors: no room on the node; a body over the bound or too late; a request that names no operation of
-//! ours; all that is wrong with the signature and needs no secret. Then the service decides. A body that cannot be
-//! decoded is told so only after the service has confirmed the sender, so that a tampered request is a bad signature
-//! and never a hint, as on AWS. A body that is not small is not even decoded before: a signature needs its bytes only,
-//! and they may become many times as many.
+//! Errors are reported in this order: the node is out of memory; the body is too large or times out; the operation is
+//! unknown; the signature has a problem that can be detected without the secret key. Then the service decides. As on
+//! AWS, a decoding error is reported only after the caller is authenticated, so a tampered request fails as a signature
+//! mismatch and gives no hints. A large body is not even decoded before authentication: the signature needs only its
+//! bytes, and the decoded form can be many times larger.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -33,13 +33,14 @@ use crate::response::respond;
 use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys};
 use crate::{body, cbor, gzip, json, query};
 
-/// Region that SDKs sign for when a service has none.
+/// The region that SDKs sign for when a service is global.
 pub(crate) const GLOBAL_REGION: &str = "us-east-1";
 
-/// Header of the clients that want CloudWatch's errors with the statuses that its forms have. All others get 400.
+/// Header from clients that expect the Query protocol's HTTP statuses for CloudWatch errors. All other clients get 400.
 const QUERY_MODE: &str = "x-amzn-query-mode";
 
-/// The AWS front over `service`. It answers on every path and to every method, in AWS JSON where no form was sent.
+/// Returns the AWS API handler for `service`. It responds on every path and method, in AWS JSON unless the request is a
+/// form.
 pub fn handler(service: Service) -> Handler {
     handler_of(service)
 }
@@ -54,7 +55,7 @@ fn handler_of<A: UseCases>(api: A) -> Handler {
 struct Front<A> {
     api: A,
     keys: Arc<SigningKeys>,
-    /// Regions that requests to services without one may be signed for.
+    /// Regions that requests to global services may be signed for.
     global_regions: Vec<Region>,
 }
 
@@ -78,11 +79,11 @@ async fn handle<A: UseCases>(front: Arc<Front<A>>, request: Request) -> Response
     response
 }
 
-/// The operation, as far as the head of a request names it.
+/// What the request head says about the operation.
 enum Asked {
-    /// The operation, of a request in JSON or CBOR.
+    /// The operation of a JSON or CBOR request.
     Named(Protocol, Result<Operation, ApiError>),
-    /// The place of the form that names it.
+    /// The location of the form that names the operation.
     In(Form),
 }
 
@@ -100,7 +101,7 @@ impl Asked {
         }
     }
 
-    /// The operation, if the head names it.
+    /// Returns the operation, if the head names it.
     fn named(&self) -> Option<Operation> {
         match self {
             Self::Named(_, operation) => operation.as_ref().ok().copied(),
@@ -108,7 +109,7 @@ impl Asked {
         }
     }
 
-    /// The service that it is for, as far as the head tells: the sender of a form is answered by IAM until it is read.
+    /// Returns the target service, as far as the head shows it. A form is attributed to IAM until it has been read.
     fn service(&self, headers: &HeaderMap) -> AwsService {
         match self {
             Self::Named(_, Ok(operation)) => operation.service(),
@@ -121,7 +122,7 @@ impl Asked {
         }
     }
 
-    /// The operation, and the bytes that its input is read from.
+    /// Returns the operation and the bytes of its input.
     fn operation<'a>(self, head: &'a Parts, body: &'a [u8]) -> Result<(Operation, &'a [u8]), ApiError> {
         let query = head.uri.query().unwrap_or_default();
         let form = match self {
@@ -138,7 +139,7 @@ impl Asked {
 }
 
 impl<A: UseCases> Front<A> {
-    /// Answers a request, and tells in `spoken_for` which service does.
+    /// Serves a request, and sets `spoken_for` to the service that is responding.
     async fn answer(
         &self,
         asked: Asked,
@@ -169,8 +170,8 @@ impl<A: UseCases> Front<A> {
         self.run(operation, (protocol, format), &caller, (body, &held), is_packed).await
     }
 
-    /// Reads a request as far as no secret is needed: its sender, and the bytes of its input, which take room until it
-    /// is answered. `known` is the operation, once the request has named it.
+    /// Reads a request as far as is possible without the secret key. Returns the caller and the input bytes, whose
+    /// memory stays reserved until the response. Sets `known` once the request has named its operation.
     async fn receive(
         &self,
         asked: Asked,
@@ -184,7 +185,7 @@ impl<A: UseCases> Front<A> {
         let body = body::read(body, &held).await?;
         let is_packed_form = asked.protocol() == Protocol::Query && gzip::is_used(&head.headers);
         let (operation, input) = match is_packed_form {
-            // Its name is packed too, and no other operation is ever compressed.
+            // The operation name is compressed too, but no other operation is ever compressed.
             true => (Operation::put_metric_data()?, &body[..]),
             false => asked.operation(head, &body)?,
         };
@@ -206,27 +207,27 @@ impl<A: UseCases> Front<A> {
             user_agent: user_agent(head).map(str::to_owned),
             tls: tls(head),
             host: host(head).map(str::to_owned),
-            // A slow client spends its own time on its body, not the time of the service.
+            // The time that a slow client takes to send its body does not count against the service's deadline.
             arrived: Instant::now(),
             patience: None,
         };
-        // A form in the query goes on as a body.
+        // A form in the query string is treated as the body from here on.
         let body = if std::ptr::eq(input, &**body) { body } else { Zeroizing::new(input.to_vec()) };
         Ok((held, caller, body))
     }
 
-    /// The signature, which waits for its secret, and the region that it asks in.
+    /// Parses the signature, to be verified once the secret key is known, and returns it with the request's region.
     fn signed(&self, service: AwsService, head: &Parts, body: &[u8]) -> Result<(Credential, Option<Region>), ApiError> {
         let regions = if service.is_global() { &*self.global_regions } else { self.api.regions() };
         let expected = Expected { service: service.signing_name(), regions, now: self.api.now() };
         let signed = SignedRequest::parse(&Received::new(head, body), &expected, &self.keys)?;
-        // A service of no region may be asked in one that is not served.
+        // A request to a global service may be signed for a region that is not served.
         let region = Some(signed.region()).filter(|region| self.api.regions().contains(region));
         let region = region.or(self.api.regions().first()).cloned();
         Ok((Credential::Signature(Arc::new(signed)), region))
     }
 
-    /// Reads the body as the operation's input, asks the service, and writes what it answers.
+    /// Decodes the body as the operation's input, calls the service and encodes its response.
     async fn run(
         &self,
         operation: Operation,
@@ -270,7 +271,7 @@ fn tls(head: &Parts) -> Option<TlsDetails> {
     head.extensions.get::<ConnectionInfo>()?.tls
 }
 
-/// The host that the client named. HTTP/2 has it in the place of the header.
+/// Returns the host that the client requested. HTTP/2 sends it as the authority instead of a `Host` header.
 fn host(head: &Parts) -> Option<&str> {
     let authority = head.uri.authority().map(Authority::as_str);
     authority.or_else(|| head.headers.get(HOST)?.to_str().ok())
@@ -280,7 +281,7 @@ fn user_agent(head: &Parts) -> Option<&str> {
     head.headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok())
 }
 
-/// The consistency that the request asks for, in one text however often it asks. The service parses it.
+/// Returns the requested consistency, joining repeated values with commas. The service parses it.
 fn consistency(headers: &HeaderMap) -> Option<String> {
     let asked = headers.get_all(CONSISTENCY_HEADER).iter();
     let texts = asked.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());

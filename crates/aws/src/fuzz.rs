@@ -1,5 +1,5 @@
-//! Properties that hold for any request: the targets of `tests/fuzz`, whose corpora are tested in every run of the
-//! tests.
+//! Fuzz targets: properties that hold for any request. `tests/fuzz` drives them, and every test run replays their
+//! corpora.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use types::{ErrorCode, Region, Timestamp};
 use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys, canonical_lines};
 use crate::{cbor, query};
 
-/// The moment that requests of the corpus are signed for.
+/// The signing time of the requests in the corpus.
 const NOW: Timestamp = Timestamp::from_millis(1_727_176_691_830);
 
-/// Verifies a request that is written as HTTP/1.1 writes it, with `\n` for the ends of lines.
+/// Verifies a request given in HTTP/1.1 syntax, with `\n` as the line ending.
 ///
 /// # Panics
 /// If a property does not hold.
@@ -31,7 +31,7 @@ pub fn signature(text: &[u8]) {
     let method = Method::from_bytes(first.next().unwrap_or_default()).unwrap_or(Method::POST);
     let mut request = Request::new(());
     *request.method_mut() = method;
-    // Others do not get past the HTTP server.
+    // The HTTP server would reject an invalid URI.
     if let Some(uri) = first.next().and_then(|uri| uri.try_into().ok()) {
         *request.uri_mut() = uri;
     }
@@ -45,11 +45,13 @@ pub fn signature(text: &[u8]) {
     verify(&request.into_parts().0, body);
 }
 
-/// Verifies a request: it is taken, or refused with a reason, and no header can pretend to be two in what is signed.
+/// Checks that a request is either accepted or rejected with a reason, and that no header can pose as two in the
+/// canonical request.
 pub(crate) fn verify(head: &http::request::Parts, body: &[u8]) {
     let received = Received::new(head, body);
     let names: Vec<&str> = head.headers.keys().map(HeaderName::as_str).collect();
-    // Method, path, query, a line behind the headers, their names, the hash.
+    // The six other lines: method, path, query, the blank line after the headers, the signed header names and the body
+    // hash.
     assert_eq!(canonical_lines(&received, &names), names.len() + 6, "{head:?}");
 
     let regions = [Region::parse("us-east-1").expect("a region")];
@@ -66,7 +68,7 @@ pub(crate) fn verify(head: &http::request::Parts, body: &[u8]) {
     assert!(refused.is_none_or(|error| !error.message.is_empty() && error.message.len() < 400));
 }
 
-/// Decodes a form for operations of every make: it is an input or a refusal.
+/// Decodes a form as inputs of various shapes. Each attempt must succeed or fail with a serialization error.
 ///
 /// # Panics
 /// If a property does not hold.

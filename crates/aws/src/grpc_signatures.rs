@@ -1,9 +1,9 @@
-//! Calls over gRPC that are signed like requests to AWS, for callers with an access key and no client certificate.
+//! SigV4-signed gRPC calls, for callers that have an access key but no client certificate.
 //!
-//! The gRPC front knows no signatures. So the body of such a call is read here, and the call takes its signature along
-//! to that front, which has the service verify it. The signature covers the path, the body and all metadata with a
-//! meaning, except the user agent. It is scoped to a service of its own, so it is never good for a request to the AWS API, nor the other way
-//! round.
+//! The gRPC frontend does not parse signatures. This layer buffers the body and attaches the parsed signature to the
+//! request, and the frontend passes it to the service for verification. The signature covers the path, the body and all
+//! meaningful metadata except the user agent. It is scoped to a separate service name, so a gRPC signature is never
+//! valid for the AWS API, or vice versa.
 
 use std::sync::Arc;
 
@@ -22,16 +22,16 @@ use crate::body;
 use crate::frontend::GLOBAL_REGION;
 use crate::sigv4::{Expected, Received, SignedRequest, SigningKeys};
 
-/// The service in the scope of a signature.
+/// The service name in the credential scope.
 const SIGNING_NAME: &str = "conclave";
 
-/// Lets the gRPC front take calls with a signature in the place of a client certificate.
+/// Wraps the gRPC handler so that it accepts a signature in place of a client certificate.
 pub fn take_signatures(grpc: Handler, service: Service) -> Handler {
     wrap(grpc, service)
 }
 
 pub(crate) fn wrap<A: UseCases>(grpc: Handler, api: A) -> Handler {
-    // The region of a call is in its metadata.
+    // The call's actual region is in its metadata.
     let regions = Region::parse(GLOBAL_REGION).into_iter().collect();
     let signatures = Arc::new(Signatures { grpc, api, keys: Arc::new(SigningKeys::new()), regions });
     Handler::new(move |request| match is_signed(&request) {
@@ -44,18 +44,19 @@ struct Signatures<A> {
     grpc: Handler,
     api: A,
     keys: Arc<SigningKeys>,
-    /// The one region that calls are signed for.
+    /// The single region that all calls are signed for.
     regions: Vec<Region>,
 }
 
-/// Returns whether a call has a signature that counts. A client with a certificate may send one for a proxy on the way.
+/// Returns whether the call authenticates with a signature. If the client has a certificate, the header is ignored
+/// because it may be meant for a proxy.
 fn is_signed(request: &Request) -> bool {
     let is_certified = |connection: &ConnectionInfo| connection.client_identity.is_some();
     request.headers().contains_key(AUTHORIZATION) && !request.extensions().get().is_some_and(is_certified)
 }
 
 impl<A: UseCases> Signatures<A> {
-    /// Gives a call to the gRPC front, with its signature or the fault of it.
+    /// Forwards a call to the gRPC handler, with the parsed signature or the parse error attached.
     async fn pass_on(self: Arc<Self>, request: Request) -> Response {
         let (mut head, body) = request.into_parts();
         let (signature, body) = match self.read(&head, body).await {
@@ -68,7 +69,8 @@ impl<A: UseCases> Signatures<A> {
         self.grpc.answer(Request::from_parts(head, body)).await
     }
 
-    /// Reads the body, and all of the signature that needs no secret. The gRPC front counts the bytes of the body anew.
+    /// Buffers the body and runs the signature checks that need no secret key. The gRPC frontend accounts for the
+    /// body's bytes again.
     async fn read(&self, head: &Parts, body: Body) -> Result<(SignedRequest, Zeroizing<Vec<u8>>), ApiError> {
         let peer = head.extensions.get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip());
         let held = self.api.intake().begin(peer, body.size_hint().lower())?;

@@ -1,4 +1,4 @@
-//! Request bodies in gzip, which SDKs use for a large PutMetricData.
+//! Decompression of gzip request bodies, which SDKs use for large PutMetricData requests.
 //!
 //! The body is decompressed before the request is authorized, because policies can depend on its namespace. The work
 //! must therefore be small for every input. It grows with the size of the output and with the number of deflate blocks:
@@ -13,7 +13,7 @@ use zlib_rs::{Inflate, InflateFlush, Status};
 
 use crate::body::append;
 
-/// Deflate blocks in one body. Common encoders need fewer than 100 for the largest body.
+/// Maximum number of deflate blocks in one body. Common encoders need fewer than 100 for the largest body.
 const MAX_BLOCKS: usize = 1_024;
 /// Bytes that are decompressed at a time.
 const CHUNK_BYTES: usize = 16 << 10;

@@ -1,12 +1,11 @@
-//! The AWS front: the protocols JSON, Query and CBOR, and Signature Version 4, so that unmodified AWS SDKs and the AWS
-//! CLI work. Calls over gRPC may be signed in the same way.
+//! The AWS API: the JSON, Query and CBOR protocols and Signature Version 4, so that unmodified AWS SDKs and the AWS CLI
+//! work. gRPC calls can be signed in the same way.
 //!
-//! The front knows the protocol and makes no decisions. It bounds and reads a request, checks the form, the date and
-//! the scope of its signature, and decodes its body. [`service`] finds out who the sender is and whether the request is
-//! allowed, on the state that it reads. The names, numbers and texts are those of the AWS API; the table of errors is
-//! in [`types::error`].
+//! This crate handles only the protocol. It reads a request within limits, checks the format, date and scope of its
+//! signature, and decodes its body. [`service`] authenticates the caller and authorizes the request against the state
+//! that it reads. Names, numbers and messages follow the AWS API, and the error table is in the `types` crate.
 //!
-//! Not here: presigned URLs, which Secrets Manager does not need.
+//! Presigned URLs are not supported, because Secrets Manager does not need them.
 
 mod aws_service;
 mod body;

@@ -1,4 +1,4 @@
-//! The operation that a request asks for, of all the services that this front speaks for.
+//! Routes a request to an operation of one of the emulated AWS services.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Method, Uri};
@@ -7,33 +7,32 @@ use types::{ApiError, ErrorCode};
 use crate::aws_service::{AwsService, Protocol};
 use crate::{query, unsupported};
 
-/// The type of requests and of answers in JSON.
+/// Media type of JSON requests and responses.
 pub(crate) const MEDIA_TYPE: &str = "application/x-amz-json-1.1";
-/// The type of CloudWatch's requests and answers in JSON.
+/// Media type of CloudWatch's JSON requests and responses.
 pub(crate) const MEDIA_TYPE_10: &str = "application/x-amz-json-1.0";
-/// The path of CloudWatch's requests in CBOR, before the name of the operation.
+/// Path prefix of CloudWatch's CBOR requests, followed by the operation name.
 const CBOR_PATH: &str = "/service/GraniteServiceVersion20100801/operation/";
-/// The type of forms.
 const FORM_MEDIA_TYPE: &str = "application/x-www-form-urlencoded";
 
-/// An operation, with the service that has it.
+/// An operation and the AWS service that it belongs to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Operation {
     service: AwsService,
     declared: &'static api::Operation,
 }
 
-/// Place of a form in a request.
+/// Where a request carries its form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
     /// In the body of a POST.
     Body,
-    /// In the query of a GET.
+    /// In the query string of a GET.
     Query,
 }
 
 impl Form {
-    /// Finds the form of a request; `None` for a request that has none, and is in JSON if it is anything.
+    /// Locates a request's form. Returns `None` if it has none, in which case it can only be JSON or CBOR.
     pub(crate) fn of(method: &Method, uri: &Uri, headers: &HeaderMap) -> Option<Self> {
         let names_action = |query: &str| query.split('&').any(|pair| pair.starts_with("Action="));
         if !is_root(uri) || headers.contains_key("x-amz-target") {
@@ -49,7 +48,7 @@ impl Form {
 }
 
 impl Protocol {
-    /// The protocol of a request without a form.
+    /// Returns the protocol of a request that has no form.
     pub(crate) fn of(uri: &Uri, headers: &HeaderMap) -> Self {
         if cbor_operation(uri).is_some() {
             Self::Cbor
@@ -61,10 +60,10 @@ impl Protocol {
     }
 }
 
-/// The name of the operation in the path of a request in CBOR.
+/// Extracts the operation name from the path of a CBOR request.
 fn cbor_operation(uri: &Uri) -> Option<&str> {
     let path = uri.path();
-    // An endpoint that ends with a slash leaves one more in front.
+    // An endpoint URL with a trailing slash adds a leading slash to the path.
     path.strip_prefix(CBOR_PATH).or_else(|| path.strip_prefix('/')?.strip_prefix(CBOR_PATH))
 }
 
@@ -73,41 +72,39 @@ impl Operation {
         api::Operation::of_aws(service.signing_name(), name).map(|declared| Self { service, declared })
     }
 
-    /// PutMetricData of CloudWatch.
     pub(crate) fn put_metric_data() -> Result<Self, ApiError> {
         Self::named(AwsService::CloudWatch, "PutMetricData").ok_or_else(|| ErrorCode::UnknownOperation.into())
     }
 
-    /// The service of AWS that has it.
     pub(crate) const fn service(self) -> AwsService {
         self.service
     }
 
-    /// The operation as the API declares it.
+    /// Returns the operation's declaration in the API tables.
     pub(crate) const fn declared(self) -> &'static api::Operation {
         self.declared
     }
 
-    /// Returns whether its callers have no credentials yet: the proof is among its members.
+    /// Returns whether the operation's callers have no credentials yet and authenticate with a request field instead.
     pub(crate) fn is_unsigned(self) -> bool {
         self.declared.name == "AssumeRoleWithWebIdentity"
     }
 
-    /// The operation that a form is for.
+    /// Resolves the operation of a form.
     ///
     /// # Errors
-    /// Serialization when it names none, UnknownOperation when it names none of ours.
+    /// Serialization if the form names no operation, and UnknownOperation if the operation is not supported.
     pub(crate) fn of_form(form: &[u8]) -> Result<Self, ApiError> {
         let query::Named { action, version } = query::named(form)?;
         let operation = AwsService::of_version(&version).and_then(|service| Self::named(service, &action));
         operation.ok_or_else(|| unsupported::of_form(&action, &version))
     }
 
-    /// The operation that a request in JSON or in CBOR is for.
+    /// Resolves the operation of a JSON or CBOR request.
     ///
     /// # Errors
-    /// UnknownOperation for every request that is not a POST to `/` with a target of ours in the JSON of its service, or
-    /// one to the path of an operation of CloudWatch.
+    /// UnknownOperation unless the request is a POST, either to `/` with a known target and its service's JSON media
+    /// type, or to the path of a CloudWatch operation.
     pub(crate) fn of(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<Self, ApiError> {
         let unknown = |text| Err(ApiError::new(ErrorCode::UnknownOperation, text));
         if let Some(name) = cbor_operation(uri).filter(|_| method == Method::POST) {
@@ -140,13 +137,13 @@ impl Operation {
     }
 }
 
-/// The service and the name of the operation in the target of a request.
+/// Parses `X-Amz-Target` into a service and an operation name.
 pub(crate) fn target(headers: &HeaderMap) -> Option<(AwsService, &str)> {
     let (service, name) = headers.get("x-amz-target")?.to_str().ok()?.rsplit_once('.')?;
     Some((AwsService::of_target(service)?, name))
 }
 
-/// Returns whether a request is for `/`. A client whose endpoint ends with a slash asks for `//`, and signs `/`.
+/// Returns whether the path is `/`. A client whose endpoint URL has a trailing slash requests `//` but signs `/`.
 fn is_root(uri: &Uri) -> bool {
     uri.path().starts_with('/') && uri.path().bytes().all(|byte| byte == b'/')
 }

@@ -1,4 +1,4 @@
-//! Responses: the headers that every one has, and the bodies of errors.
+//! Builds HTTP responses: common headers and error bodies.
 
 use axum::body::Body;
 use axum::response::Response;
@@ -16,15 +16,15 @@ use crate::{cbor, json, query};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
-/// The name that an error of CloudWatch has in forms. Clients choose their exception by it.
+/// Carries the Query protocol name of a CloudWatch error. Clients use it to choose the exception type.
 const QUERY_ERROR: HeaderName = HeaderName::from_static("x-amzn-query-error");
 const SMITHY_PROTOCOL: HeaderName = HeaderName::from_static("smithy-protocol");
 const APPLIED_INDEX: HeaderName = HeaderName::from_static(APPLIED_INDEX_HEADER);
 const AGE: HeaderName = HeaderName::from_static(AGE_HEADER);
-/// Tells a write that may have been applied from one that failed; both are InternalServiceError to AWS clients.
+/// Distinguishes a write that may have been applied from one that failed. AWS clients see both as InternalServiceError.
 const OUTCOME: HeaderName = HeaderName::from_static("x-conclave-outcome");
 
-/// The message is spelled with a capital or without, as the service does.
+/// A JSON error body. The key is `Message` or `message`, matching the AWS service.
 #[derive(Serialize)]
 struct ErrorJson<'a> {
     #[serde(rename = "__type")]
@@ -35,8 +35,8 @@ struct ErrorJson<'a> {
     other: Option<&'a str>,
 }
 
-/// The response of `service` to a request; of Secrets Manager where the request names none. Its `Date` is set by the
-/// HTTP server.
+/// Builds the response in the style of `service`, which is Secrets Manager if the request names no service. The HTTP
+/// server adds the `Date` header.
 pub(crate) fn respond(
     service: AwsService,
     format: Format,
@@ -65,7 +65,7 @@ pub(crate) fn respond(
     response
 }
 
-/// The body, and of which state it is.
+/// Builds a success response, with headers for the applied index and age of the state that was read.
 fn answered(answer: Answer<Bytes>) -> Response {
     let mut response = Response::new(Body::from(answer.output));
     let headers = response.headers_mut();

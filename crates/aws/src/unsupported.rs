@@ -7,14 +7,14 @@ use types::{ApiError, ErrorCode};
 
 use crate::aws_service::AwsService;
 
-/// The longest name that an error repeats.
+/// Maximum length of a name that an error echoes.
 const QUOTED_BYTES: usize = 64;
 
 const OTHER_SERVICE: &str = "Conclave implements only Secrets Manager, KMS, IAM, STS, CloudTrail, CloudWatch, \
                              CloudWatch Logs and SNS. If the program needs another service, keep AWS_ENDPOINT_URL and \
                              give that service an endpoint of its own, such as AWS_ENDPOINT_URL_SSM.";
 
-/// The error for a JSON or CBOR request. `target` is `None` for a service that Conclave does not implement.
+/// Returns the error for a JSON or CBOR request. `target` is `None` for a service that Conclave does not implement.
 pub(crate) fn of_target(target: Option<(AwsService, &str)>) -> ApiError {
     let message = match target {
         Some((service, name)) => {
@@ -26,7 +26,7 @@ pub(crate) fn of_target(target: Option<(AwsService, &str)>) -> ApiError {
     ApiError::new(ErrorCode::UnknownOperation, message)
 }
 
-/// The error for a request of the Query protocol. Its first sentence is AWS's.
+/// Returns the error for a Query protocol request. The first sentence matches AWS's message.
 pub(crate) fn of_form(action: &str, version: &str) -> ApiError {
     let mut message = match may_quote(action) && may_quote(version) {
         true => format!("Could not find operation {action} for version {version}"),
@@ -68,7 +68,7 @@ fn reason(service: AwsService, operation: &str) -> &'static str {
     }
 }
 
-/// Returns whether an error may repeat a text from the request.
+/// Returns whether `text` from the request is safe to echo in an error.
 fn may_quote(text: &str) -> bool {
     text.len() <= QUOTED_BYTES && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }

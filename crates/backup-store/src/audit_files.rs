@@ -1,6 +1,7 @@
-//! The files of the audit trail, in the subdirectory or prefix `audit/` of a destination. Their content is opaque here.
+//! Storage of audit trail files under the `audit/` subdirectory or prefix of a backup destination. Their content is
+//! opaque here.
 //!
-//! A file is small enough for memory, has a unique name, and never changes.
+//! Each file fits in memory, has a unique name and is immutable.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -18,14 +19,14 @@ use crate::progress::Meter;
 
 const DIRECTORY: &str = "audit";
 const PART: &str = ".part";
-/// Age at which an unfinished file has no writer any more.
+/// Age at which a partial file is considered abandoned.
 const ABANDONED_AFTER: Duration = Duration::from_hours(24);
 
 impl Place {
-    /// Returns the size of each audit file by its name.
+    /// Returns the size of each audit file by name.
     ///
     /// # Errors
-    /// The destination cannot be listed. One without audit files is no error.
+    /// Fails if the destination cannot be listed. A destination without audit files is not an error.
     pub async fn audit_files(&self) -> Result<BTreeMap<String, u64>, PlaceError> {
         match self {
             Self::Directory(root) => {
@@ -36,10 +37,7 @@ impl Place {
         }
     }
 
-    /// Reads an audit file of at most `limit` bytes.
-    ///
-    /// # Errors
-    /// The file cannot be read, or is larger.
+    /// Reads an audit file. Fails if it is larger than `limit` bytes.
     pub async fn read_audit_file(&self, name: &str, limit: u64) -> Result<Vec<u8>, PlaceError> {
         let path = Path::new(DIRECTORY).join(name);
         let file = match self {
@@ -56,10 +54,7 @@ impl Place {
         .await
     }
 
-    /// Stores an audit file durably, and reads it back.
-    ///
-    /// # Errors
-    /// The file cannot be written, or the destination returns other bytes.
+    /// Stores an audit file durably and verifies it by reading it back.
     pub async fn put_audit_file(&self, name: &str, bytes: Bytes) -> Result<(), PlaceError> {
         match self {
             Self::Directory(root) => {
@@ -79,7 +74,7 @@ impl Place {
     /// Deletes an audit file.
     ///
     /// # Errors
-    /// [`PlaceError`]; see [`PlaceError::is_locked`].
+    /// Use [`PlaceError::is_locked`] to detect a file that is protected from deletion.
     pub async fn delete_audit_file(&self, name: &str) -> Result<(), PlaceError> {
         match self {
             Self::Directory(root) => directory::delete(&root.join(DIRECTORY).join(name)).await,
@@ -90,7 +85,7 @@ impl Place {
 
 fn list(root: &Path) -> io::Result<BTreeMap<String, u64>> {
     let entries = match fs::read_dir(root.join(DIRECTORY)) {
-        // A missing root is a share that is not mounted.
+        // A missing root directory is an error: the share may not be mounted.
         Err(error) if error.kind() == ErrorKind::NotFound => return fs::metadata(root).map(|_| BTreeMap::new()),
         entries => entries?,
     };
@@ -108,7 +103,8 @@ fn list(root: &Path) -> io::Result<BTreeMap<String, u64>> {
 
 fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let (dir, permissions) = (root.join(DIRECTORY), fs::metadata(root)?.permissions());
-    // The files are encrypted, so whoever may use the destination may use them. Nodes can have different user IDs.
+    // The files are encrypted, so anyone with access to the destination may read them. Nodes can run under different
+    // user IDs.
     let mode = permissions.mode() & 0o644 | 0o600;
     match fs::create_dir(&dir) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => remove_abandoned(&dir)?,
@@ -133,7 +129,7 @@ fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     sync_directory(&dir)
 }
 
-/// Removes the unfinished files of writers that were killed.
+/// Removes partial files left by killed writers.
 fn remove_abandoned(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;

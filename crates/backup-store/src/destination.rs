@@ -1,4 +1,4 @@
-//! A place, whatever it is.
+//! The common interface of directory and bucket destinations.
 
 use std::io::{BufReader, Read};
 use std::path::PathBuf;
@@ -15,43 +15,41 @@ use crate::error::PlaceError;
 use crate::file_name::BackupName;
 use crate::s3::{Bucket, SCHEME};
 
-/// Bytes that are read from a file at once.
+/// Read buffer size.
 pub(crate) const READ_BYTES: usize = 256 << 10;
 
-/// The pieces of a backup, or the reason why there are no more. The first one has the whole header.
+/// A stream of backup chunks that may end with an error. The first chunk contains the complete header.
 pub type Pieces = BoxStream<'static, Result<Bytes, String>>;
 
-/// A place for backups.
+/// A location where backups are stored.
 #[derive(Clone, Debug)]
 pub enum Place {
-    /// A directory.
     Directory(PathBuf),
-    /// A part of a bucket.
+    /// A prefix in an S3-compatible bucket.
     Bucket(Arc<Bucket>),
 }
 
-/// A backup that is in a place.
+/// A backup that has been written and verified.
 #[derive(Clone, Debug)]
 pub struct Stored {
-    /// The name.
     pub name: BackupName,
-    /// The clear part.
+    /// The unencrypted header.
     pub header: BackupHeader,
-    /// Length and hash, as they were read back.
+    /// The length and hash of the data that was read back.
     pub sum: BackupSum,
 }
 
 impl Place {
-    /// Returns whether a text names a bucket, and not a directory.
+    /// Returns whether an address refers to a bucket rather than a directory.
     pub fn is_bucket(text: &str) -> bool {
         text.starts_with(SCHEME)
     }
 
-    /// Writes a backup under its own name, once all of it was read back. With a barrier, everything in it is opened
-    /// too, and the digest of its records compared.
+    /// Writes a backup under its generated name and verifies it by reading it back. With a `barrier`, verification also
+    /// decrypts the content and checks the digest of its state records.
     ///
     /// # Errors
-    /// [`PlaceError`]. The place is as before then.
+    /// On failure, the partial backup is removed. In a bucket that may not be possible; see [`PlaceError::Unverified`].
     pub async fn put(&self, mut pieces: Pieces, barrier: Option<Arc<Barrier>>) -> Result<Stored, PlaceError> {
         let front = pieces.next().await.ok_or(BackupError::Cut(0))?.map_err(PlaceError::Pieces)?;
         let header = BackupReader::begin(&front[..])?.header().clone();
@@ -67,7 +65,7 @@ impl Place {
     /// Deletes a backup.
     ///
     /// # Errors
-    /// [`PlaceError`]; see [`PlaceError::is_locked`].
+    /// Use [`PlaceError::is_locked`] to detect a backup that is protected from deletion.
     pub async fn delete(&self, name: &BackupName) -> Result<(), PlaceError> {
         match self {
             Self::Directory(directory) => directory::delete(&directory.join(name.to_string())).await,
@@ -76,7 +74,7 @@ impl Place {
     }
 }
 
-/// Length and end of what was written to a place.
+/// The length and trailing hash of the data written to a destination.
 #[derive(Debug, Default)]
 pub(crate) struct Written {
     bytes: u64,
@@ -86,7 +84,7 @@ pub(crate) struct Written {
 impl Written {
     pub(crate) fn add(&mut self, piece: &[u8]) {
         self.bytes += piece.len() as u64;
-        // The last piece is the end of the file, and that is longer than its hash.
+        // The last chunk is the file's trailer, which always contains the complete hash.
         self.end = piece.last_chunk().copied().unwrap_or_default();
     }
 
@@ -110,11 +108,11 @@ fn read_back(file: Box<dyn Read + Send>, barrier: Option<Arc<Barrier>>) -> Resul
     })
 }
 
-/// Runs what waits for a disk or a store, off the runtime's threads.
+/// Runs blocking disk or store I/O outside the async runtime's worker threads.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, PlaceError> + Send + 'static,
 ) -> Result<T, PlaceError> {
-    // The runtime ends, or the work has panicked.
+    // The runtime is shutting down, or the closure panicked.
     let ended = |error: tasks::Unfinished| PlaceError::Pieces(error.to_string());
     tasks::blocking(work).await.map_err(ended)?
 }

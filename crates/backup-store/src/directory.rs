@@ -32,7 +32,7 @@ const PART: &str = ".part";
 const PART_DIGITS: usize = 8;
 /// Age at which an unmodified partial file counts as abandoned, on file systems without locks.
 const LEFT_AFTER: Duration = Duration::from_hours(24);
-/// Attempts to create a partial file that another writer removes before it is locked.
+/// Maximum attempts to create a partial file, which another writer may remove before it is locked.
 const CREATE_ATTEMPTS: usize = 8;
 
 /// A partial file, which is removed on drop unless it was renamed.
@@ -46,10 +46,10 @@ impl Drop for Part {
     }
 }
 
-/// Puts a backup in the place of a file, once all of it was read back.
+/// Atomically replaces `file` with a backup, after reading the backup back in full.
 ///
 /// # Errors
-/// [`PlaceError`]. The file is as before then.
+/// On failure, the existing file is unchanged.
 pub async fn replace(file: &Path, pieces: Pieces) -> Result<BackupSum, PlaceError> {
     let name = file.file_name().and_then(|name| name.to_str());
     let name = name.ok_or_else(|| PlaceError::Address(file.display().to_string()))?;
@@ -116,8 +116,8 @@ fn create(directory: &Path, name: &str) -> io::Result<(Part, File)> {
     Err(io::Error::other("another process keeps removing the new file"))
 }
 
-/// Gives a file written by root to the owner of the file that it replaces, or else of the directory. With mode 0600,
-/// the nodes could not read it otherwise.
+/// When running as root, changes the file's owner to that of the file it replaces, or else of the directory. With mode
+/// 0600, the nodes could not read it otherwise.
 fn inherit_owner(file: &File, directory: &Path, name: &str) -> io::Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());

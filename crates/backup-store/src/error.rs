@@ -1,4 +1,4 @@
-//! Errors of places.
+//! Errors of backup destinations.
 
 use std::error::Error;
 use std::io;
@@ -10,20 +10,17 @@ use storage::backup::BackupError;
 
 use crate::file_name::BackupName;
 
-/// A place that has not done what it was asked for.
+/// A failed operation on a backup destination.
 #[derive(Debug, thiserror::Error)]
 pub enum PlaceError {
-    /// An address that names no place.
+    /// The address is neither a directory nor a valid bucket URL.
     #[error("{0:?} is no place for backups: a directory, or s3://bucket/prefix")]
     Address(String),
-    /// A file or directory cannot be used.
+    /// A file system operation failed.
     #[error("cannot {what} {}", .path.display())]
     File {
-        /// The operation.
         what: &'static str,
-        /// The file.
         path: PathBuf,
-        /// The reason.
         #[source]
         source: io::Error,
     },
@@ -35,7 +32,6 @@ pub enum PlaceError {
     Unreachable {
         /// The URL of the store.
         endpoint: String,
-        /// The cause.
         source: FetchError,
     },
     /// The store at this URL neither accepted nor sent data in time.
@@ -47,11 +43,10 @@ pub enum PlaceError {
     /// The store returned an error.
     #[error("the store answers {status}{why}")]
     Refused {
-        /// The status of the response.
         status: StatusCode,
         /// The S3 error code; empty if the response has none.
         code: String,
-        /// The code and message of the store, each after a colon.
+        /// The store's error code and message, each prefixed with a colon.
         why: String,
     },
     /// A response that does not follow the S3 protocol.
@@ -65,29 +60,24 @@ pub enum PlaceError {
     Unverified {
         /// The key of the object.
         key: String,
-        /// The failure of the upload.
+        /// The error that caused the upload to fail.
         source: Box<Self>,
     },
     /// A listing exceeds a limit.
     #[error(
         "the store lists more than {limit} {unit}: delete old backups, or check that the store paginates correctly"
     )]
-    ListingTooLong {
-        /// The limit.
-        limit: usize,
-        /// The unit of the limit.
-        unit: &'static str,
-    },
-    /// The pieces of the backup have ended too early.
+    ListingTooLong { limit: usize, unit: &'static str },
+    /// The backup stream ended prematurely.
     #[error("{0}")]
     Pieces(String),
-    /// The backup is not whole.
+    /// The backup is incomplete or invalid.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// The full backup of an increment cannot be opened.
+    /// The full backup that an incremental backup depends on cannot be opened.
     #[error("the backup is an increment, and needs {0} beside it")]
     WithoutFull(BackupName, #[source] Box<Self>),
-    /// The place has other bytes than it was given.
+    /// The data read back differs from the data written.
     #[error("the place gives another file back than it was given")]
     Differs,
 }
@@ -98,7 +88,7 @@ impl PlaceError {
         move |source| Self::File { what, path, source }
     }
 
-    /// The error with all its causes.
+    /// Formats the error with all its causes.
     pub fn with_causes(&self) -> String {
         let mut text = self.to_string();
         let mut cause = self.source();
@@ -113,7 +103,7 @@ impl PlaceError {
         text
     }
 
-    /// Returns whether the store keeps an object from being deleted.
+    /// Returns whether the store protects the object from deletion.
     pub fn is_locked(&self) -> bool {
         match self {
             Self::Refused { status: StatusCode::FORBIDDEN | StatusCode::CONFLICT, .. } => true,

@@ -10,38 +10,38 @@ const BEFORE: &str = "conclave-";
 const SINCE: &str = "-since-i";
 const BEHIND: &str = ".backup";
 
-/// The name of a backup: `conclave-7f0c1c9e-e1-i48211907.backup`, and for an increment to that one
-/// `conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup`. Names of one cluster are in the order of its history.
+/// The name of a backup, such as `conclave-7f0c1c9e-e1-i48211907.backup`. An incremental backup based on that one is
+/// named `conclave-7f0c1c9e-e1-i48213550-since-i48211907.backup`. Within a cluster, names sort chronologically.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BackupName {
-    /// The first digits of the cluster's id.
+    /// The leading hex digits of the cluster ID.
     pub cluster: String,
-    /// Number of the cluster's life.
+    /// The cluster's epoch.
     pub epoch: u64,
     /// The log index of the state.
     pub index: u64,
-    /// For an increment, the log index of its full backup.
+    /// For an incremental backup, the log index of its full backup.
     pub since: Option<u64>,
 }
 
 impl BackupName {
-    /// The name that a backup gets.
+    /// Derives the name from a backup's header.
     pub fn of(header: &BackupHeader) -> Self {
         let (cluster, epoch) = (Self::short(header.cluster), header.founding.epoch);
         Self { cluster, epoch, index: header.index, since: header.since }
     }
 
-    /// The name of the full backup, if this is an increment.
+    /// Returns the name of the full backup, if this one is incremental.
     pub fn full(&self) -> Option<Self> {
         Some(Self { index: self.since?, since: None, ..self.clone() })
     }
 
-    /// The part of a cluster's id that stands in names.
+    /// Returns the prefix of a cluster ID that is used in names.
     pub fn short(cluster: ClusterId) -> String {
         hex::encode(&cluster.0[..4])
     }
 
-    /// Reads a name; `None` for that of another file.
+    /// Parses a backup name. Returns `None` for any other file name.
     pub fn parse(text: &str) -> Option<Self> {
         let middle = text.strip_prefix(BEFORE)?.strip_suffix(BEHIND)?;
         let since = middle.split_once(SINCE).and_then(|(_, since)| since.parse().ok());

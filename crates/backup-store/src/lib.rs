@@ -1,16 +1,14 @@
-//! The places where backups lie: directories, and buckets of S3-compatible stores.
+//! Backup destinations: directories and S3-compatible buckets.
 //!
-//! ```text
-//! Place::put     pieces -> a file that is no backup yet -> read back -> the final name
-//! Place::list    the backups of a place, identified by their headers, and the unreadable files
-//! Place::open    a backup for reading; an increment together with its full backup
-//! Place::forget  the end of those that are no longer wanted
-//! ```
+//! * [`Place::put`] writes a backup and verifies it by reading it back.
+//! * [`Place::list`] identifies backups by their headers, and reports unreadable files.
+//! * [`Place::open`] opens a backup for reading. An incremental backup is combined with its full backup.
+//! * [`Place::forget`] deletes outdated backups.
 //!
-//! A backup never has its final name before all of it was written and read back: a reader that finds the name finds a
-//! whole file. The format of the file is that of [`storage::backup`].
+//! A backup appears under its final name only once it is completely written, so a reader never sees a partial file. The
+//! `storage` crate defines the file format.
 //!
-//! Not here: the times of backups and the permission to make them (`service`).
+//! Scheduling and authorization of backups belong to the `service` crate.
 
 mod audit_files;
 mod destination;

@@ -12,12 +12,10 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Records transferred bytes.
     pub fn add(&self, bytes: usize) {
         self.done.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Returns the bytes transferred so far.
     pub fn done(&self) -> u64 {
         self.done.load(Ordering::Relaxed)
     }

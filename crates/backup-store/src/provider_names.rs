@@ -1,32 +1,32 @@
-//! Providers of the root key, in the words of people who look for the right one.
+//! Human-readable descriptions of root key providers, which help an operator find the one that decrypts a backup.
 
 use jiff::Timestamp as Moment;
 use key_service::{Keyring, ProviderKind, ProviderName};
 use storage::backup::BackupHeader;
 use types::Timestamp;
 
-/// Digits of a fingerprint that people compare.
+/// Number of fingerprint digits shown.
 const DIGITS: usize = 4;
 
-/// The day of a moment, in UTC.
+/// Formats a timestamp as a UTC date.
 pub fn date(at: Timestamp) -> String {
     let moment = i64::try_from(at.as_millis()).ok().and_then(|ms| Moment::from_millisecond(ms).ok());
     moment.map_or_else(|| "an unknown day".to_owned(), |moment| moment.strftime("%Y-%m-%d").to_string())
 }
 
-/// A provider by its kind and its id, as it is told from all others.
+/// Returns a provider's unique identifier: its kind and ID.
 pub fn provider_id(name: &ProviderName) -> String {
     format!("{} {}", name.kind, name.id)
 }
 
-/// A short name of a provider: its kind and the beginning of its fingerprint.
+/// Returns a provider's kind and the first digits of its fingerprint.
 pub fn short(name: &ProviderName) -> String {
     let kind = name.kind.as_str();
     let id = name.id.strip_prefix(kind).and_then(|id| id.strip_prefix('-')).unwrap_or(&name.id);
     format!("{kind} {}", id.get(..DIGITS).unwrap_or(id))
 }
 
-/// The providers that open a keyring: `keyfile 9f3a, or 3 of the 5 shares of 2026-11-02`.
+/// Describes the providers that can unwrap a keyring: `keyfile 9f3a, or 3 of the 5 shares of 2026-11-02`.
 pub fn opens_with(keyring: &Keyring) -> String {
     let words = |name: &ProviderName| {
         let of_day = keyring.provider_added(name).map_or_else(String::new, |at| format!(" of {}", date(at)));
@@ -41,7 +41,7 @@ pub fn opens_with(keyring: &Keyring) -> String {
     keyring.providers().map(words).collect::<Vec<_>>().join(", or ")
 }
 
-/// The refusal of a provider that a backup does not know.
+/// Returns the error message for a provider that is not in a backup's keyring.
 pub fn does_not_open(provider: &ProviderName, backup: &BackupHeader) -> String {
     let (provider, day, right) = (short(provider), date(backup.at), opens_with(&backup.keyring));
     format!("{provider} does not open this backup of {day}. It opens with {right}")

@@ -1,4 +1,4 @@
-//! Opens backups for reading. An increment is combined with its full backup from the same destination.
+//! Opens backups for reading. An incremental backup is combined with its full backup from the same destination.
 
 use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use crate::file_name::BackupName;
 use crate::listing::Found;
 use crate::progress::Meter;
 
-/// A backup whose header was read. Its further calls block.
+/// A backup whose header has been read. Further reads block.
 pub type OpenBackup = BackupReader<BufReader<Box<dyn Read + Send>>>;
 
 impl Place {
@@ -24,10 +24,7 @@ impl Place {
         (Self::Directory(directory.unwrap_or(Path::new(".")).to_owned()), file)
     }
 
-    /// Opens the backup in a file or object of any name. `meter` counts the bytes that are read from it.
-    ///
-    /// # Errors
-    /// [`PlaceError`].
+    /// Opens the backup in a file or object, regardless of its name. `meter` counts the bytes read.
     pub async fn open(&self, file: &Path, meter: &Meter) -> Result<OpenBackup, PlaceError> {
         let backup = self.open_single(file, meter).await?;
         let Some(name) = BackupName::of(backup.header()).full() else { return Ok(backup) };
@@ -45,7 +42,7 @@ impl Place {
         .await
     }
 
-    /// Returns the file that holds the full backup of an increment.
+    /// Finds the file with the full backup that an incremental backup depends on.
     async fn find_full(&self, name: &BackupName, increment: &BackupHeader) -> Result<PathBuf, PlaceError> {
         let is_wanted = |found: &Found| {
             found.name == *name && (found.cluster, found.founding) == (increment.cluster, increment.founding)
@@ -62,7 +59,7 @@ impl Place {
     }
 }
 
-/// Reads the header.
+/// Reads the backup header on a blocking thread.
 pub(crate) async fn begin(file: Box<dyn Read + Send>) -> Result<OpenBackup, PlaceError> {
     blocking(move || Ok(BackupReader::begin(BufReader::with_capacity(READ_BYTES, file))?)).await
 }

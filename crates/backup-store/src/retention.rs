@@ -1,4 +1,4 @@
-//! Deletes outdated backups.
+//! Backup retention: deletes outdated backups.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,12 +10,12 @@ use crate::error::PlaceError;
 use crate::file_name::BackupName;
 use crate::listing::{Found, Listing, Problem};
 
-/// Full backups that are never deleted: the last ones that were found whole.
+/// Number of most recent complete full backups that are never deleted.
 pub const SPARED: usize = 3;
-/// Age above which one backup of each day is enough.
+/// All backups are kept up to this age, and one per day after that.
 const EACH_FOR: Duration = Duration::from_hours(24);
-/// Refused deletions after which a run assumes that all newer backups are locked too. A bucket with a long lock period
-/// holds many thousands of them.
+/// Number of denied deletions after which a run assumes that all newer backups are locked too. A bucket with a long
+/// lock period holds many thousands of them.
 pub(crate) const MAX_REFUSALS: usize = 50;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -23,11 +23,11 @@ impl Place {
     /// Deletes the outdated backups of a cluster. Returns the remaining ones, and the files that could not be read or
     /// deleted.
     ///
-    /// A file is deleted only if it has the name generated from its header. Someone who renames or copies a backup wants
-    /// to keep it.
+    /// A file is deleted only if it has the name generated from its header. Someone who renames or copies a backup
+    /// wants to keep it.
     ///
     /// # Errors
-    /// [`PlaceError`] if the destination cannot be listed.
+    /// Fails if the destination cannot be listed.
     pub async fn forget(
         &self,
         cluster: ClusterId,
@@ -36,7 +36,8 @@ impl Place {
         now: Timestamp,
     ) -> Result<Listing, PlaceError> {
         let mut listing = self.list_of(cluster).await?;
-        // Oldest first, because their locks expire first. An increment that stays needs its full backup.
+        // Delete the oldest first, because their locks expire first. A remaining incremental backup needs its full
+        // backup.
         let (increments, full): (Vec<_>, Vec<_>) =
             outdated(&listing.backups, keep, verified, now).into_iter().rev().partition(|name| name.since.is_some());
         for names in [increments, full] {
@@ -72,18 +73,19 @@ impl Place {
     }
 }
 
-/// Returns whether any file is an increment to `full`. For an unreadable file, its name is the only hint.
+/// Returns whether any file is an incremental backup based on `full`. For an unreadable file, its name is the only
+/// hint.
 fn has_increment(listing: &Listing, full: &BackupName) -> bool {
     let unreadable = listing.problems.iter().filter_map(|problem| BackupName::parse(problem.file.to_str()?));
     let mut bases = listing.backups.iter().map(|found| found.name.full()).chain(unreadable.map(|name| name.full()));
     bases.any(|base| base.as_ref() == Some(full))
 }
 
-/// Selects the outdated backups among those of one cluster, the newest first. Renamed files are ignored.
+/// Selects the outdated backups of one cluster, newest first. Renamed files are ignored.
 ///
-/// All of the last day are kept, then the last full one of each day (UTC), and none that is older than `keep`. These
-/// stay in any case: the newest backup and the last full ones that are whole, those at the log indexes in `verified`,
-/// and the full backup of each increment that stays.
+/// Retention keeps all backups of the last 24 hours, then the last full backup of each UTC day, and nothing older than
+/// `keep`. Regardless of age, it also keeps the newest complete backup, the most recent complete full backups, those at
+/// the log indexes in `verified`, and the full backup of every incremental backup that is kept.
 fn outdated(found: &[Found], keep: Duration, verified: &[u64], now: Timestamp) -> Vec<BackupName> {
     let mut own: Vec<&Found> = found.iter().filter(|found| found.has_generated_name()).collect();
     own.sort_by(|one, other| other.name.cmp(&one.name));
@@ -118,7 +120,7 @@ mod tests {
     const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
     const MONTH: Duration = Duration::from_hours(30 * 24);
 
-    /// A backup for each hour of so many, the newest one now.
+    /// Returns one backup per hour, the newest taken now.
     fn hourly(hours: u64) -> Vec<Found> {
         let name = |age: u64| BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 10_000 - age, since: None };
         let found = |age: u64| Found {
@@ -133,7 +135,7 @@ mod tests {
         (0..hours).map(found).collect()
     }
 
-    /// Ages in hours of those that stay.
+    /// Returns the ages in hours of the backups that are kept.
     fn kept(found: &[Found], keep: Duration, verified: &[u64]) -> Vec<u64> {
         let outdated = outdated(found, keep, verified, NOW);
         let kept = found.iter().filter(|found| !outdated.contains(&found.name));
@@ -144,7 +146,7 @@ mod tests {
     fn the_last_day_is_kept_whole_and_one_backup_of_each_day_before() {
         let kept = kept(&hourly(40 * 24), MONTH, &[]);
         assert_eq!(kept[..25], (0..=24).collect::<Vec<_>>());
-        // One for each day between, as far as `keep` goes.
+        // One per day, up to `keep`.
         assert!((29..=30).contains(&kept[25..].len()), "{kept:?}");
         assert!(kept[25..].windows(2).all(|pair| pair[1] - pair[0] == 24));
         assert!(kept.iter().all(|age| *age <= 30 * 24));
@@ -162,7 +164,7 @@ mod tests {
 
     #[test]
     fn an_increment_goes_after_a_day_and_keeps_its_full_backup_until_then() {
-        // A full backup each ten hours, and increments between them.
+        // A full backup every ten hours, with incremental backups in between.
         let mut found = hourly(61);
         for (age, found) in (0..).zip(&mut found) {
             found.name.since = (age % 10 != 0).then(|| 10_000 - u64::next_multiple_of(age, 10));
@@ -171,7 +173,7 @@ mod tests {
         let day = Duration::from_hours(24);
         assert_eq!(kept(&found, day, &[]), (0..=24).chain([30]).collect::<Vec<_>>());
         assert!(kept(&found, MONTH, &[]).iter().all(|age| *age <= 24 || age % 10 == 0));
-        // The last state stays, however old it is.
+        // The newest backup is kept regardless of age.
         assert_eq!(kept(&found[27..], day, &[]), [27, 30, 40, 50]);
     }
 }

@@ -20,15 +20,15 @@ use crate::{BackupName, Bucket, Meter, Pieces, Place, PlaceError, Store};
 
 const CLUSTER: ClusterId = ClusterId([0x7f; 16]);
 
-/// Time of the backup at index 0. Each entry of the log takes a millisecond.
+/// Time of the backup at index 0. Each log entry adds one millisecond.
 const BEGINNING: u64 = 1_700_000_000_000;
 
-/// The pieces of a backup at a log index, and the barrier that has sealed it.
+/// Returns the chunks of a backup at a log index, and the barrier that encrypted it.
 fn backup(index: u64) -> (Vec<Bytes>, Arc<Barrier>) {
     backup_since(index, None)
 }
 
-/// Like [`backup`], but an increment if `since` is the index of a full backup.
+/// Like [`backup`], but incremental if `since` is the index of a full backup.
 fn backup_since(index: u64, since: Option<u64>) -> (Vec<Bytes>, Arc<Barrier>) {
     let full = since.map(|index| FullBackup { index, state: State::default() });
     let barrier = Arc::new(Barrier::ephemeral(CLUSTER));
@@ -84,7 +84,7 @@ async fn backups_are_identified_by_their_headers() {
     write("conclave-7f7f7f7f-e1-i99.backup", &backup(3).0.concat());
     write("monday", &backup(5).0.concat());
     write("increment", &backup_since(8, Some(5)).0.concat());
-    // Under the name of the increment's full backup.
+    // Occupies the name of the incremental backup's full backup.
     write("conclave-7f7f7f7f-e1-i5.backup", &backup(4).0.concat());
     write("conclave-7f7f7f7f-e1-i9.backup.0123abcd.part", &backup(9).0.concat());
     write("conclave.toml", b"[node]");
@@ -196,7 +196,7 @@ async fn copies_are_kept_by_the_age_of_the_backup_and_not_of_the_file() {
     let now = Timestamp::from_millis(day(8).as_millis().try_into().unwrap());
     let left = async |cluster, keep| place.forget(cluster, keep, &[], now).await.unwrap().backups.len();
     assert_eq!(left(CLUSTER, DAY * 30).await, 7);
-    // Another cluster whose id begins with the same digits.
+    // Another cluster whose ID starts with the same digits.
     let mut other = CLUSTER;
     other.0[15] = 0;
     assert_eq!((left(other, DAY).await, names(directory.path()).len()), (0, 7));
@@ -231,7 +231,7 @@ async fn nothing_is_left_of_a_backup_that_ends_early_or_is_not_whole() {
     assert!(matches!(refused, PlaceError::Pieces(why) if why == "the node has stopped"));
     assert!(matches!(place.put(pieces(&whole[..whole.len() - 1]), None).await, Err(PlaceError::Backup(_))));
     assert!(matches!(place.put(pieces(&[]), None).await, Err(PlaceError::Backup(_))));
-    // Whole, and sealed by another barrier.
+    // Complete, but encrypted with a different barrier key.
     let (other, _) = backup(7);
     assert!(matches!(place.put(pieces(&other), Some(barrier)).await, Err(PlaceError::Backup(_))));
     assert_eq!(names(directory.path()).len(), 1);

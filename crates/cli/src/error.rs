@@ -1,11 +1,11 @@
-//! The failures of a command.
+//! Error reporting, hints and exit codes.
 //!
-//! | exit status | |
+//! | exit code | meaning |
 //! |---|---|
-//! | 1 | refused or failed |
-//! | 2 | the command line or the configuration is wrong; nothing was tried |
-//! | 3 | `secret diff --exit-code` has found a difference, or `audit verify` only known gaps |
-//! | 4 | the secret, key or other thing does not exist |
+//! | 1 | the request was refused or failed |
+//! | 2 | invalid command line or configuration; nothing was attempted |
+//! | 3 | `secret diff --exit-code` found a difference, or `audit verify` found only known gaps |
+//! | 4 | the secret, key or other resource does not exist |
 //! | 5 | the node is sealed |
 
 use std::fmt;
@@ -24,13 +24,13 @@ const USAGE: u8 = 2;
 const NOT_FOUND: u8 = 4;
 const SEALED: u8 = 5;
 
-/// The words of a sealed node.
+/// Error message returned by a sealed node.
 const NODE_IS_SEALED: &str = "The node is sealed.";
 
-/// A node's response to credentials that it does not know. It is the same for every kind.
+/// Error message for unrecognized credentials. It is the same for every credential type.
 const UNKNOWN_CREDENTIAL: &str = "The security token included in the request is invalid";
 
-/// The credential that this process has used last.
+/// The credential that this process used most recently.
 static CREDENTIAL: Mutex<Credential> = Mutex::new(Credential::Certificate);
 
 /// The kind of credential that a command authenticates with.
@@ -44,7 +44,7 @@ pub(crate) enum Credential {
 }
 
 impl Credential {
-    /// Advice for when the cluster does not recognize the credential.
+    /// Returns the hint to show when the cluster does not recognize this credential.
     const fn hint(self) -> &'static str {
         match self {
             Self::Certificate => "the cluster does not recognize the caller of the client certificate (CONCLAVE_CERT)",
@@ -61,12 +61,12 @@ impl Credential {
     }
 }
 
-/// Records the credential in use, so that the hint for an authentication error fits it.
+/// Records the credential in use, so that authentication errors get the right hint.
 pub(crate) fn set_credential(credential: Credential) {
     *CREDENTIAL.lock().unwrap_or_else(PoisonError::into_inner) = credential;
 }
 
-/// Advice for an error, on a line of its own.
+/// Advice attached to an error, printed on its own line.
 #[derive(Debug)]
 struct Hint(String);
 
@@ -76,13 +76,12 @@ impl fmt::Display for Hint {
     }
 }
 
-/// Adds advice to an error.
 pub(crate) fn with_hint(error: anyhow::Error, hint: String) -> anyhow::Error {
     error.context(Hint(hint))
 }
 
-/// Returns whether the reader of our output has had enough, as `head` has. Errors of connections are wrapped in those
-/// of the client; only what we print ends in a bare IO error.
+/// Returns whether the reader closed our output, as `head` does. Connection errors are wrapped in client errors, so a
+/// bare I/O error can only come from printing.
 fn is_closed_output(error: &anyhow::Error) -> bool {
     let kind = match (error.downcast_ref::<io::Error>(), error.downcast_ref::<serde_json::Error>()) {
         (Some(error), _) => Some(error.kind()),
@@ -92,7 +91,7 @@ fn is_closed_output(error: &anyhow::Error) -> bool {
     kind == Some(io::ErrorKind::BrokenPipe)
 }
 
-/// Advice for an error whose text comes from TLS, which knows no clusters, or from a node, which knows no commands.
+/// Returns a hint for a TLS or server error. Their messages cannot refer to the CLI's settings or commands.
 fn hint(text: &str, credential: Credential) -> Option<&'static str> {
     const OTHER_CA: &str = "the authority in CONCLAVE_CA (--ca) is not that of this cluster: source the cluster's `env` \
                             again, or `conclave login --cluster NAME` where the cluster is remembered";
@@ -135,17 +134,17 @@ fn hint(text: &str, credential: Credential) -> Option<&'static str> {
     HINTS.iter().find(|(said, _)| text.contains(said)).map(|(_, hint)| *hint)
 }
 
-/// Two values differ. It ends the command with a status, and is not told.
+/// Makes the command exit 3 without printing an error, as when two values differ.
 #[derive(Debug, thiserror::Error)]
 #[error("the values differ")]
 pub(crate) struct Different;
 
-/// An error as it is told.
+/// An error prepared for display.
 struct Told {
     text: String,
     hint: Option<String>,
     code: Option<ErrorCode>,
-    /// The refusal as it came, if the cluster has refused.
+    /// The original error response, if the cluster refused the request.
     refusal: Option<Refusal>,
     request_id: Option<String>,
     is_usage: bool,
@@ -182,7 +181,7 @@ impl Told {
         }
     }
 
-    /// The error in the form that AWS's SDKs have for it.
+    /// Formats the error in the shape that the AWS SDKs use.
     fn json(&self) -> Value {
         let (code, message) = match (&self.refusal, self.code) {
             (Some(refusal), _) => (refusal.reason.as_str(), &refusal.message),
@@ -200,7 +199,7 @@ impl Told {
     }
 }
 
-/// Writes the error with its causes to stderr and answers the exit status.
+/// Writes the error and its causes to stderr, and returns the exit code.
 pub(crate) fn report(error: &anyhow::Error, output: Output) -> ExitCode {
     if is_closed_output(error) {
         return ExitCode::SUCCESS;
@@ -209,14 +208,14 @@ pub(crate) fn report(error: &anyhow::Error, output: Output) -> ExitCode {
         return ExitCode::from(3);
     }
     let told = Told::of(error);
-    // The cluster's messages quote other users' text. Our own may span several lines.
+    // Server messages can quote text from other users, so escape them. Local messages may span several lines.
     let message = if told.refusal.is_some() { stdio::escape(&told.text) } else { told.text.clone() };
     let text = match (output, &told.hint) {
         (Output::Json, _) => told.json().to_string(),
         (_, Some(hint)) => format!("error: {message}\nhint: {hint}"),
         (_, None) => format!("error: {message}"),
     };
-    // A closed stderr must not hide the status.
+    // A closed stderr must not change the exit code.
     let _closed = stdio::write_document(&mut stdio::stderr(), &text);
     ExitCode::from(told.status())
 }

@@ -26,11 +26,11 @@ pub use crate::commands::operator;
 pub use crate::commands::restore::{RestoreArgs, Typed};
 pub use crate::commands::server::ServerArgs;
 
-/// Opens the barrier terms of the node with a configuration, by what needs no operator. Also returns the days for which
-/// that node keeps audit records.
+/// Unseals the barrier key terms of the node with the given configuration file, using only providers that need no
+/// operator input. Also returns the node's audit retention in days.
 pub type OpenBarrier = fn(&Path) -> anyhow::Result<(Barrier, u32)>;
 
-/// The parts of the program that stand in the binary.
+/// The entry points that the binary implements.
 #[derive(Clone, Copy, Debug)]
 pub struct Binary {
     /// `conclave server`.
@@ -39,19 +39,19 @@ pub struct Binary {
     pub dev: fn(DevArgs, Output) -> anyhow::Result<()>,
     /// `conclave restore`.
     pub restore: fn(&RestoreArgs, Output) -> anyhow::Result<()>,
-    /// Opens copies of a node's audit trail.
+    /// Unseals the encryption barrier, to decrypt copies of a node's audit trail.
     pub barrier: OpenBarrier,
-    /// The process in which a built-in rotator carries out a step.
+    /// The helper process in which a built-in rotator runs a rotation step.
     pub rotator_helper: fn() -> ExitCode,
 }
 
-/// Carries out the command line of this process, and returns its exit status.
+/// Parses the process's arguments, runs the command and returns its exit code.
 pub fn run(binary: &Binary) -> ExitCode {
     commands::completions::answer();
     let cli = aliases::parse();
     let output = match Output::chosen(cli.output, matches!(cli.command, Command::Usage(_))) {
         Ok(output) => output,
-        // A node does not stay down for the form of an answer.
+        // An invalid output format must not prevent a node from starting.
         Err(_) if matches!(cli.command, Command::Server(_)) => Output::default(),
         Err(error) => return error::report(&error.into(), Output::default()),
     };

@@ -1,9 +1,11 @@
-//! A service that follows the password of its PostgreSQL user through rotations: `follow_password SECRET STATUS`, with
-//! the environment that `conclave dev` writes. SECRET names a secret in the form that AWS uses for databases. The
-//! service sends a query every 100 ms and appends `ok` or `error: ...` to the file STATUS for each, until SIGTERM.
+//! A service that keeps its PostgreSQL connections working across password rotations.
 //!
-//! A database asks for the password at a login only. So the old connections serve until there are new ones, and a
-//! rotation costs no query.
+//! Run `follow_password SECRET STATUS` with the environment that `conclave dev` writes. SECRET names a secret in AWS's
+//! JSON format for database credentials. The service sends a query every 100 ms and appends `ok` or `error: ...` to the
+//! file STATUS for each, until it receives SIGTERM.
+//!
+//! A database only checks the password at login, so the old connections keep working until they are replaced, and no
+//! query fails during a rotation.
 
 use std::fs::File;
 use std::io::Write;
@@ -52,7 +54,7 @@ async fn main() -> Result<(), Failure> {
     }
 }
 
-/// Connections that were made with one password, and take turns.
+/// A round-robin pool of connections that were opened with the same password.
 struct Pool {
     connections: Vec<tokio_postgres::Client>,
     turn: usize,
@@ -62,7 +64,7 @@ impl Pool {
     async fn connect(login: &Cached) -> Result<Self, Failure> {
         let secret = login.current()?;
         match Self::log_in(&config(&secret)?).await {
-            // A rotation has just changed the password in the database, and the secret follows.
+            // A rotation has just changed the password in the database, so the cached secret is outdated.
             Err(error) if error.code() == Some(&SqlState::INVALID_PASSWORD) => {
                 let secret = login.refresh().await?;
                 Ok(Self::log_in(&config(&secret)?).await?)
@@ -91,7 +93,7 @@ impl Pool {
     }
 }
 
-/// Reads the members of the secret, of which `port` may be a number or a text.
+/// Builds the connection settings from the secret's JSON fields. `port` may be a number or a string.
 fn config(secret: &Secret) -> Result<Config, Failure> {
     let members: Value = serde_json::from_slice(secret.value.expose_bytes())?;
     let text = |name: &str| members[name].as_str().ok_or_else(|| format!("the secret has no {name}"));

@@ -1,7 +1,7 @@
-//! Accounts of tenants, for operators of the cluster.
+//! Tenant account management, for cluster operators.
 //!
-//! Requests and answers are the messages of `conclave.cluster.v1`. Writes carry no token, so none is repeated when its
-//! outcome is unknown.
+//! Requests and responses are the messages of `conclave.cluster.v1`. Writes have no idempotency token, so they are not
+//! retried if their outcome is unknown.
 
 pub use proto::cluster::v1::{
     Account, CloseAccountRequest, CloseAccountResponse, CreateAccountRequest, CreateAccountResponse,
@@ -11,15 +11,15 @@ pub use proto::cluster::v1::{
 use crate::messages::services;
 
 services! {
-    /// The accounts of a cluster.
+    /// Client for tenant account operations.
     Accounts as accounts {
-        /// Makes an account. The access key of its root is in the answer and nowhere else.
+        /// Creates an account. The response contains the root access key, which cannot be retrieved later.
         Never create_account(CreateAccountRequest) -> CreateAccountResponse;
         /// Lists accounts.
         Read list_accounts(ListAccountsRequest) -> ListAccountsResponse;
-        /// Closes an account: all its credentials are refused from then on.
+        /// Closes an account. All of its credentials are rejected from then on.
         Never close_account(CloseAccountRequest) -> CloseAccountResponse;
-        /// Opens an account again within its window.
+        /// Reopens a closed account during its recovery window.
         Never reopen_account(ReopenAccountRequest) -> ReopenAccountResponse;
     }
 }

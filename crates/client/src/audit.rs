@@ -1,7 +1,7 @@
-//! The audit trail: who has asked for what, and what came of it.
+//! Queries the audit trail of requests and their outcomes.
 //!
-//! Requests and answers are the messages of `conclave.audit.v1`. Each event has its whole record, as AWS CloudTrail
-//! writes it.
+//! Requests and responses are the messages of `conclave.audit.v1`. Each event includes the full audit record in AWS
+//! CloudTrail format.
 
 pub use proto::audit::v1::{
     Event, EventResource, LookupAttribute, LookupEventsRequest, LookupEventsResponse, SearchEventsRequest,
@@ -11,11 +11,11 @@ pub use proto::audit::v1::{
 use crate::messages::services;
 
 services! {
-    /// The audit trail.
+    /// Client for audit trail queries.
     Audit as audit {
-        /// Finds events of the caller's account and region by one attribute, the newest first.
+        /// Looks up events in the caller's account and region by a single attribute, newest first.
         Read lookup_events(LookupEventsRequest) -> LookupEventsResponse;
-        /// Finds events by several attributes, of all regions, and for operators of all accounts.
+        /// Searches events by multiple attributes across all regions. Operators can also search all accounts.
         Read search_events(SearchEventsRequest) -> SearchEventsResponse;
     }
 }

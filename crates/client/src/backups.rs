@@ -1,4 +1,4 @@
-//! Backups of the whole cluster, for its operators.
+//! Cluster backups, for operators.
 
 use std::fmt;
 use std::time::Duration;
@@ -23,31 +23,32 @@ use crate::link::{Link, Messages, streaming};
 use crate::messages::services;
 
 const PATH: &str = "/conclave.cluster.v1.Backups/CreateBackup";
-/// Time for a node to begin a backup. A leader asks its followers first, one after the other.
+/// Timeout for a node to start a backup. A leader first tries its followers, one at a time.
 const OPENING: Duration = Duration::from_secs(40);
 
 services! {
-    /// Scheduled backups of a cluster.
+    /// Client for scheduled backup operations.
     Backups as backups {
-        /// The schedule, and what has become of it.
+        /// Returns the backup schedule and its status.
         Read describe_backups(DescribeBackupsRequest) -> DescribeBackupsResponse;
-        /// The backups in the place of the schedule.
+        /// Lists the backups at the schedule's destination.
         Read list_backups(ListBackupsRequest) -> ListBackupsResponse;
-        /// The keyring of today for an older backup.
+        /// Returns an up-to-date keyring for an older backup, so that the current unseal providers can decrypt it.
         Read rewrap_backup(RewrapBackupRequest) -> RewrapBackupResponse;
-        /// Has the cluster make backups by itself.
+        /// Sets the schedule for automatic backups.
         Harmless set_backup_schedule(SetBackupScheduleRequest) -> SetBackupScheduleResponse;
-        /// Ends that.
+        /// Removes the backup schedule.
         Harmless remove_backup_schedule(RemoveBackupScheduleRequest) -> RemoveBackupScheduleResponse;
     }
 }
 
-/// A backup on its way here: the pieces of a file. It is encrypted, and opens with what opens the cluster now.
+/// A backup file that is being downloaded in chunks. It is encrypted, and the cluster's current unseal providers can
+/// decrypt it.
 pub struct Backup {
     secrets: u64,
     next: Option<Bytes>,
     messages: Messages,
-    /// Address of the node that gives it.
+    /// Address of the node that is sending the backup.
     endpoint: String,
 }
 
@@ -58,15 +59,16 @@ impl fmt::Debug for Backup {
 }
 
 impl Backup {
-    /// Number of the secrets in it.
+    /// Returns the number of secrets in the backup.
     pub const fn secrets(&self) -> u64 {
         self.secrets
     }
 
-    /// The next piece of the file; `None` at its end. The node gives a reader up that takes nothing for a minute.
+    /// Returns the next chunk, or `None` at the end of the file. The node disconnects a client that reads nothing for a
+    /// minute.
     ///
     /// # Errors
-    /// [`Error`] when the backup breaks off. The file is of no use then.
+    /// Returns an [`Error`] if the download is interrupted. The partial file is unusable.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         if let Some(piece) = self.next.take() {
             return Ok(Some(piece));
@@ -83,10 +85,10 @@ impl Backup {
 }
 
 impl Client {
-    /// Begins a backup of the whole cluster, with everything that was acknowledged before this call.
+    /// Starts a backup of the whole cluster. It includes every write that was acknowledged before this call.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn create_backup(&self) -> Result<Backup, Error> {
         let cluster = &self.cluster;
         let held = cluster.prove(None, Instant::now() + OPENING).await?;
@@ -115,7 +117,7 @@ impl Client {
     }
 }
 
-/// Waits for the first piece, so that another node can be asked if there is none.
+/// Starts the download and waits for the first chunk, so that the caller can fail over if it does not arrive.
 async fn begin(link: Link, request: Request<Bytes>, endpoint: &str) -> Result<Backup, Status> {
     let mut messages = streaming(link, PATH, request).await?;
     let first = messages.next().await.ok_or_else(|| Status::unavailable("the backup is empty"))?;

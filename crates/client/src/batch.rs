@@ -1,4 +1,4 @@
-//! Many values in one call.
+//! Reading multiple secret values in one request.
 
 use std::fmt;
 
@@ -10,50 +10,51 @@ use crate::error::Error;
 use crate::fate::Repeat;
 use crate::secrets::{Secret, filter, secret};
 
-/// The secrets whose current values are read: 1 to 20 by name, or all that filters find.
+/// A request for the current values of 1 to 20 named secrets, or of all secrets that match a set of filters.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct BatchGetSecretValue(pub(crate) pb::BatchGetSecretValueRequest);
 
 impl BatchGetSecretValue {
-    /// Names the secrets.
+    /// Creates a request for the given secret names or ARNs.
     pub fn new<S: Into<String>>(secret_ids: impl IntoIterator<Item = S>) -> Self {
         let secret_id_list = secret_ids.into_iter().map(Into::into).collect();
         Self(pb::BatchGetSecretValueRequest { secret_id_list, ..Default::default() })
     }
 
-    /// One more filter, as of [`ListSecrets::filter`](crate::ListSecrets::filter); not together with names.
+    /// Adds a filter, as in [`ListSecrets::filter`](crate::ListSecrets::filter). Filters cannot be combined with secret
+    /// IDs.
     pub fn filter<V: Into<String>>(mut self, key: impl Into<String>, values: impl IntoIterator<Item = V>) -> Self {
         self.0.filters.push(filter(key, values));
         self
     }
 }
 
-/// The values of a batch.
+/// One page of results of a batch read.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct SecretBatch {
-    /// The secrets that can be read.
+    /// The secrets that were read successfully.
     pub secrets: Vec<Secret>,
-    /// The others.
+    /// The secrets that could not be read.
     pub errors: Vec<UnreadSecret>,
-    /// The marker of the next page; `None` on the last page.
+    /// The token for the next page, or `None` on the last page.
     pub next_token: Option<String>,
-    /// The log index of the state that this shows, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
-/// A secret of a batch that cannot be read.
+/// The error for one secret in a batch read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UnreadSecret {
-    /// The secret as it was asked for; the ARN where a filter found it.
+    /// The secret ID from the request, or the ARN if a filter matched the secret.
     pub secret_id: String,
-    /// The code; `None` for one that this build does not know.
+    /// The error code, or `None` if this client version does not recognize it.
     pub code: Option<ErrorCode>,
-    /// The AWS code as it came.
+    /// The AWS error code, as received.
     pub reason: String,
-    /// The text, for people.
+    /// The human-readable error message.
     pub message: String,
 }
 
@@ -66,11 +67,12 @@ impl fmt::Display for UnreadSecret {
 impl std::error::Error for UnreadSecret {}
 
 impl Client {
-    /// Reads the current values of many secrets: `client.batch_get_secret_value(BatchGetSecretValue::new(["a", "b"]))`.
-    /// A secret that cannot be read does not keep the others back.
+    /// Returns the current values of multiple secrets, as in
+    /// `client.batch_get_secret_value(BatchGetSecretValue::new(["a", "b"]))`. An unreadable secret does not fail the
+    /// rest of the batch.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn batch_get_secret_value(&self, request: BatchGetSecretValue) -> Result<SecretBatch, Error> {
         batch(self.cluster.call(Repeat::Read, request.0).await?)
     }

@@ -1,4 +1,4 @@
-//! The configuration of a client.
+//! Client configuration.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -25,81 +25,80 @@ const CERTIFICATE: &str = "CONCLAVE_CERT";
 const KEY: &str = "CONCLAVE_KEY";
 const REGION: &str = "AWS_REGION";
 
-/// The names of the PEM texts in errors.
+/// Names of the PEM inputs in error messages.
 const CA_TEXT: &str = "CA";
 const CERTIFICATE_TEXT: &str = "client certificate";
 const KEY_TEXT: &str = "private key";
-/// Endpoints of one client.
 const MOST_ENDPOINTS: usize = 64;
 
-/// A client that cannot be made.
+/// An error in the client's configuration.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// A variable of the environment that is needed.
+    /// A required environment variable is not set.
     #[error("the environment variable {0} is not set")]
     NotSet(&'static str),
-    /// A variable of the environment that is not UTF-8.
+    /// An environment variable is not valid UTF-8.
     #[error("the environment variable {0} is not UTF-8")]
     NotUtf8(&'static str),
-    /// A file that a variable of the environment names.
+    /// A file named by an environment variable cannot be read.
     #[error("the file {path} that {variable} names cannot be read")]
     File {
-        /// The variable.
+        /// The name of the environment variable.
         variable: &'static str,
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// A file that the program names.
+    /// A file passed to the builder cannot be read.
     #[error("the file {path} cannot be read")]
     Unreadable {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// No endpoint was given, or too many.
+    /// There are no endpoints, or too many.
     #[error("a client needs 1 to {MOST_ENDPOINTS} endpoints, and {0} were given")]
     Endpoints(usize),
-    /// An endpoint that is none.
+    /// An endpoint is not of the form `host:port`.
     #[error("the endpoint {0:?} is not host:port")]
     Endpoint(String),
-    /// Something that a client needs was not given.
+    /// A required setting is missing.
     #[error("a client needs {0}")]
     Missing(&'static str),
-    /// A text that is not what it should be.
+    /// An input is empty or not PEM.
     #[error("the {0} is not PEM, or holds nothing")]
     Pem(&'static str),
-    /// A file whose content is not what it should be.
+    /// A file is empty or not PEM.
     #[error("the {what} in {path} is not PEM, or holds nothing")]
     PemFile {
         /// The expected content.
         what: &'static str,
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
     },
-    /// A text or file that is damaged, or in another format than expected.
+    /// An input is corrupt or in an unexpected format.
     #[error("the {what}{} cannot be used: {cause}", in_file(path.as_deref()))]
     Malformed {
         /// The expected content.
         what: &'static str,
-        /// The file, if it was given as one.
+        /// The path, if the input came from a file.
         path: Option<PathBuf>,
         /// The problem with the content.
         cause: PemError,
     },
-    /// A file whose content TLS rejects, such as a key of an unsupported type.
+    /// The TLS library rejected a file's contents, such as a key of an unsupported type.
     #[error("the {what} in {path} is damaged or of an unsupported type")]
     Rejected {
         /// The expected content.
         what: &'static str,
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The error of TLS.
+        /// The underlying TLS error.
         #[source]
         source: rustls::Error,
     },
@@ -110,44 +109,44 @@ pub enum ConfigError {
         in_file(path.as_deref())
     )]
     ChainOrder {
-        /// The file of the chain, if it was given as one.
+        /// The path, if the chain came from a file.
         path: Option<PathBuf>,
         /// The position of the key's certificate, counted from 1.
         position: usize,
     },
-    /// The CA cannot be used.
+    /// The CA certificate is invalid.
     #[error("the CA cannot be used")]
     Authority(#[source] rustls::Error),
-    /// The identity cannot be used: mostly, the key is of another certificate.
+    /// The client certificate or private key is unusable, typically because the key belongs to another certificate.
     #[error("the client certificate and its private key cannot be used")]
     Identity(#[source] rustls::Error),
-    /// The files of the identity do not belong together.
+    /// The private key file does not match the certificate file.
     #[error("the private key in {key} is not that of the client certificate in {certificate}, which ends on {ends}")]
     KeyOfAnother {
-        /// The file of the certificate.
+        /// The path of the certificate.
         certificate: PathBuf,
-        /// The end of the certificate.
+        /// The certificate's expiry time.
         ends: String,
-        /// The file of the key.
+        /// The path of the private key.
         key: PathBuf,
     },
-    /// A text that is not the token of a session.
+    /// The session token is malformed.
     #[error("the token of the session has characters that no token has")]
     SessionToken,
-    /// The token of a session, for a client that signs with an access key and cannot use it.
+    /// A session token was passed to a client that signs requests with an access key.
     #[error("a client with an access key takes no token: give the credentials of the session to `Builder::access_key`")]
     SessionOfAccessKey,
-    /// A session that is to renew itself, and begins with a code that is good once.
+    /// An automatically renewed session was requested with a single-use MFA code.
     #[error(
         "a session with a code of an MFA device cannot renew itself: begin it with `Client::sessions`, and use `in_session`"
     )]
     OneTimeCode,
-    /// Texts that are not an access key, with the token of a session if there is one.
+    /// The access key ID, secret access key or session token is malformed.
     #[error(
         "the access key is none: its id, its secret or the token of its session is empty or has characters that none has"
     )]
     AccessKey,
-    /// A region that is none.
+    /// The region name is invalid.
     #[error("{0:?} is not a region")]
     Region(String),
 }
@@ -156,7 +155,7 @@ fn in_file(path: Option<&Path>) -> String {
     path.map(|path| format!(" in {}", path.display())).unwrap_or_default()
 }
 
-/// Builds a [`Client`]. Endpoints, CA, and a certificate or an access key are needed.
+/// Builds a [`Client`]. Endpoints, a CA, and either a client certificate or an access key are required.
 #[derive(Default)]
 #[must_use]
 pub struct Builder {
@@ -170,19 +169,21 @@ pub struct Builder {
     cache: Cache,
 }
 
-/// The credentials of the caller.
 enum Identity {
     Certificate { certificate: Pem, key: Pem },
     AccessKey { id: String, secret: Zeroizing<String>, session_token: Option<Zeroizing<String>> },
 }
 
 impl Builder {
-    /// Reads the environment: `CONCLAVE_ENDPOINTS` (`host:port`, separated by commas), `CONCLAVE_CA`, `CONCLAVE_CERT`
-    /// and `CONCLAVE_KEY` (names of PEM files), and `AWS_REGION`, which may be left out. The files are read again when
-    /// they have changed, as by [`Self::identity_files`].
+    /// Creates a builder from environment variables:
+    ///
+    /// * `CONCLAVE_ENDPOINTS`: comma-separated `host:port` addresses
+    /// * `CONCLAVE_CA`, `CONCLAVE_CERT` and `CONCLAVE_KEY`: paths of PEM files, which are reloaded when they change, as
+    ///   with [`Self::identity_files`]
+    /// * `AWS_REGION` (optional)
     ///
     /// # Errors
-    /// [`ConfigError`] for a variable that is not set or a file that cannot be read.
+    /// Returns a [`ConfigError`] if a required variable is not set or a file cannot be read.
     pub fn from_env() -> Result<Self, ConfigError> {
         Self::from_variables(std::env::var_os::<&str>)
     }
@@ -208,45 +209,47 @@ impl Builder {
         })
     }
 
-    /// The client ports of the cluster's nodes, each `host:port`. Calls begin at one that is drawn at random.
+    /// Sets the `host:port` addresses of the nodes' client ports. By default, requests start at a randomly chosen
+    /// endpoint.
     pub fn endpoints<E: Into<String>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Self {
         self.endpoints = endpoints.into_iter().map(Into::into).collect();
         self
     }
 
-    /// Begins at the first endpoint and moves on only when it fails: for a node that is nearer than the others.
+    /// Starts at the first endpoint and moves on only if it fails. Use this to prefer a nearby node.
     pub const fn in_order(mut self) -> Self {
         self.in_order = true;
         self
     }
 
-    /// The authorities that the nodes' certificates come from, PEM.
+    /// Sets the PEM-encoded CA certificates that are used to verify the nodes.
     pub fn ca_pem(mut self, ca: impl AsRef<[u8]>) -> Self {
         self.ca = Some(Pem::of_text(CA_TEXT, ca.as_ref()));
         self
     }
 
-    /// The same as the name of a file, which is read again when it has changed.
+    /// Reads the CA certificates from a PEM file, which is reloaded when it changes.
     ///
     /// # Errors
-    /// [`ConfigError::Unreadable`].
+    /// Returns [`ConfigError::Unreadable`] if the file cannot be read.
     pub fn ca_file(mut self, ca: impl Into<PathBuf>) -> Result<Self, ConfigError> {
         self.ca = Some(file(CA_TEXT, ca.into())?);
         Ok(self)
     }
 
-    /// The client certificate, with its intermediates behind it, and its private key, PEM.
+    /// Sets the PEM-encoded client certificate, followed by any intermediates, and its private key.
     pub fn identity_pem(mut self, certificate: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Self {
         let certificate = Pem::of_text(CERTIFICATE_TEXT, certificate.as_ref());
         self.identity = Some(Identity::Certificate { certificate, key: Pem::of_text(KEY_TEXT, key.as_ref()) });
         self
     }
 
-    /// The same as the names of files. They are read again before each connection. So a certificate that is renewed on
-    /// disk is in use before the old one ends, without a restart and without a failed call.
+    /// Reads the client certificate and private key from PEM files. They are reloaded before each new connection, so a
+    /// certificate that is renewed on disk takes effect before the old one expires, without a restart or a failed
+    /// request.
     ///
     /// # Errors
-    /// [`ConfigError::Unreadable`].
+    /// Returns [`ConfigError::Unreadable`] if a file cannot be read.
     pub fn identity_files(
         mut self,
         certificate: impl Into<PathBuf>,
@@ -257,8 +260,8 @@ impl Builder {
         Ok(self)
     }
 
-    /// An access key in the place of a certificate, as the AWS API takes it. Calls are signed, and the secret is not
-    /// sent. The credentials of a session have a token too.
+    /// Authenticates with an AWS-style access key instead of a client certificate. Requests are signed, and the secret
+    /// is never sent. Temporary credentials also require `session_token`.
     pub fn access_key(
         mut self,
         id: impl Into<String>,
@@ -271,37 +274,37 @@ impl Builder {
         self
     }
 
-    /// The region of all calls; the cluster's first one if it is left out.
+    /// Sets the region for all requests. Defaults to the cluster's first region.
     pub fn region(mut self, region: impl Into<String>) -> Self {
         self.region = Some(region.into());
         self
     }
 
-    /// The consistency of reads; linearizable if it is left out. A cluster serves others only if it was configured for
-    /// them. Writes are not concerned.
+    /// Sets the read consistency. Defaults to linearizable; weaker modes must be enabled on the cluster. Writes are
+    /// unaffected.
     pub const fn consistency(mut self, consistency: Consistency) -> Self {
         self.consistency = consistency;
         self
     }
 
-    /// The time for a call with all its attempts; 15 seconds if it is left out. Administration of the cluster takes as
-    /// long as it takes, up to a minute.
+    /// Sets the deadline for each call, including retries. Defaults to 15 seconds. Administrative calls ignore it and
+    /// may take up to a minute.
     pub const fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = Some(deadline);
         self
     }
 
-    /// The bounds of the values that [`Client::cached`] keeps.
+    /// Sets the cache options for [`Client::cached`].
     pub const fn cache(mut self, cache: Cache) -> Self {
         self.cache = cache;
         self
     }
 
-    /// Makes the client. It connects when it is first used, so a cluster that is down does not keep a service from
-    /// starting. Must be called inside a tokio runtime.
+    /// Creates the client. It connects on first use, so a cluster outage does not prevent a service from starting. Must
+    /// be called within a Tokio runtime.
     ///
     /// # Errors
-    /// [`ConfigError`] when something is missing or cannot be read.
+    /// Returns a [`ConfigError`] if a setting is missing or invalid.
     pub fn connect(self) -> Result<Client, ConfigError> {
         if !(1..=MOST_ENDPOINTS).contains(&self.endpoints.len()) {
             return Err(ConfigError::Endpoints(self.endpoints.len()));
@@ -403,7 +406,7 @@ mod tests {
         assert!(Environment::good().client().is_ok());
         assert!(Environment::without(REGION).client().is_ok());
         let builder = Builder::from_variables(|name| Environment::good().variables.get(name).cloned());
-        // The files of another environment are gone.
+        // The files belonged to an environment that has been dropped.
         assert!(matches!(builder, Err(ConfigError::File { variable: CA, .. })));
     }
 

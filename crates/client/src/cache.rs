@@ -1,7 +1,6 @@
-//! Values that are kept in memory and stay fresh by themselves.
+//! An in-memory cache of secret values that refreshes automatically.
 //!
-//! The watch only says that something has changed. The value itself always comes by GetSecretValue, which decides who
-//! may have it.
+//! The watch only signals changes. Values are always fetched with GetSecretValue, which enforces access control.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,10 +13,10 @@ use crate::keeper::Keeper;
 use crate::kept::Kept;
 use crate::secrets::{GetSecretValue, Secret};
 
-/// Pause between two requests by [`Cached::refresh`].
+/// Minimum interval between requests made by [`Cached::refresh`].
 const REFRESH_PAUSE: Duration = Duration::from_secs(1);
 
-/// The bounds of the values that a client keeps.
+/// Options for a client's secret cache.
 #[derive(Clone, Copy, Debug)]
 #[must_use]
 pub struct Cache {
@@ -31,64 +30,67 @@ impl Default for Cache {
 }
 
 impl Cache {
-    /// Time for which a value is served while no node answers; 24 hours if it is left out.
+    /// Sets how long a cached value is served while no node is reachable. Defaults to 24 hours.
     pub const fn max_stale(mut self, max_stale: Duration) -> Self {
         self.max_stale = max_stale;
         self
     }
 }
 
-/// A value that is kept in memory and stays fresh by itself.
+/// A handle to a cached secret value that refreshes automatically.
 ///
-/// * It costs no request. All kept values share one watch, which tells of changes. A value that cannot be watched is
-///   asked for again every minute.
-/// * A refusal drops the value at once: no permission, no such secret, a disabled key. The watch tells of it within
-///   seconds. Only the disabled key of a version that is not AWSCURRENT is found out by the next request, within six
-///   minutes.
-/// * An outage leaves the last good value in use, up to [`Cache::max_stale`], and [`Self::is_stale`] says so.
-/// * An hour after its last handle is gone, the value is dropped, so that it is not read for nobody.
+/// * Reading it sends no request. All cached values share one watch for change notifications. A value that cannot be
+///   watched is polled every minute.
+/// * The value is dropped as soon as the cluster rejects access to it: the permission was revoked, the secret was
+///   deleted, or its key was disabled. The watch reports this within seconds. The exception is a disabled key of a
+///   version other than AWSCURRENT, which the next poll detects within six minutes.
+/// * During an outage, the last good value is served for up to [`Cache::max_stale`], and [`Self::is_stale`] returns
+///   true.
+/// * The value is evicted an hour after its last handle is dropped, so that unused secrets are not polled.
 ///
-/// Each clone is told of changes by itself.
+/// Each clone receives change notifications independently.
 pub struct Cached {
-    /// Keeps the value fresh as long as there is a handle.
+    /// Keeps the refresh task alive while a handle exists.
     keeper: Arc<Keeper>,
     kept: Arc<Kept>,
-    /// The last change that [`Self::changed`] has told.
+    /// The last change that [`Self::changed`] reported.
     seen: AtomicU64,
 }
 
 impl Cached {
-    /// The value, without a request and without waiting.
+    /// Returns the cached value without sending a request or waiting.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the value was refused, and [`Error::Stale`] if no node has confirmed it for
-    /// [`Cache::max_stale`].
+    /// Returns [`Error::Refused`] if the cluster rejected access to the value, or [`Error::Stale`] if no node has
+    /// confirmed it within [`Cache::max_stale`].
     pub fn current(&self) -> Result<Arc<Secret>, Error> {
         self.kept.current(self.keeper.options().max_stale)
     }
 
-    /// Time since the value was last known to be the current one.
+    /// Returns the time since the value was last known to be current.
     pub fn age(&self) -> Duration {
         self.kept.age()
     }
 
-    /// Returns whether the value may be an old one, because no node says otherwise.
+    /// Returns true if the value may be outdated, because no node has confirmed it recently or a newer version has not
+    /// been fetched yet.
     pub fn is_stale(&self) -> bool {
         self.kept.is_stale()
     }
 
-    /// Waits until the secret has another value than at the last call, or than when this handle was made. Dropping the
-    /// call loses nothing.
+    /// Waits until the value has changed since the previous call, or since this handle was created. This method is
+    /// cancel safe.
     pub async fn changed(&self) {
         let told = self.kept.change_after(self.seen.load(Ordering::Relaxed)).await;
         self.seen.store(told, Ordering::Relaxed);
     }
 
-    /// Asks for the value now, as after a database has refused it. Callers at the same time share one request, and
-    /// there is at most one a second.
+    /// Fetches the value now, for example after a database has rejected the password. Concurrent callers share one
+    /// request, and at most one request is sent per second.
     ///
     /// # Errors
-    /// [`Error`]. After an outage [`Self::current`] still has the last good value.
+    /// Returns an [`Error`] if the request fails. If the cause is an outage, [`Self::current`] still returns the last
+    /// good value.
     pub async fn refresh(&self) -> Result<Arc<Secret>, Error> {
         self.kept.fetch(self.keeper.cluster(), REFRESH_PAUSE).await?;
         self.current()
@@ -115,11 +117,11 @@ impl fmt::Debug for Cached {
 }
 
 impl Client {
-    /// A value that stays fresh by itself: `client.cached("prod/db")`, or of a certain version with
-    /// [`GetSecretValue`]. The first call asks for it; later ones find it kept.
+    /// Returns a cached value that refreshes automatically, as in `client.cached("prod/db")`. Pass a [`GetSecretValue`]
+    /// to select a version. The first call fetches the value, and later calls use the cache.
     ///
     /// # Errors
-    /// [`Error`], if the value is not there yet and cannot be had.
+    /// Returns an [`Error`] if the value is not cached and cannot be fetched.
     pub async fn cached(&self, request: impl Into<GetSecretValue>) -> Result<Cached, Error> {
         let keeper = self.keeper.clone();
         let kept = keeper.keep(request.into().0);

@@ -1,4 +1,4 @@
-//! The proof of the caller that each call carries, and sessions that renew it by themselves.
+//! Per-request credentials and automatically renewed role sessions.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,22 +14,22 @@ use crate::failover::Cluster;
 use crate::fate::Repeat;
 use crate::signer::Signer;
 
-/// Length of a session that asks for none.
+/// Session duration if the request specifies none.
 const DEFAULT_SESSION: Duration = Duration::from_hours(1);
 
-/// The proof that a call carries, beside the certificate of its connection.
+/// The credential that a request carries in addition to the connection's client certificate.
 #[derive(Clone)]
 pub(crate) enum Proof {
-    /// The certificate is all.
+    /// The client certificate alone.
     Certificate,
-    /// The token of a session that was begun with the certificate.
+    /// The token of a session that was created with the client certificate.
     Token(MetadataValue<Ascii>),
-    /// A signature.
+    /// A SigV4 signature.
     Signature(Arc<Signer>),
 }
 
 impl Proof {
-    /// Makes a proof of a token; `None` for a text that is none.
+    /// Creates a session token credential, or returns `None` if the token is malformed.
     pub(crate) fn token(token: &str) -> Option<Self> {
         let mut token: MetadataValue<Ascii> = token.parse().ok()?;
         token.set_sensitive(true);
@@ -37,26 +37,26 @@ impl Proof {
     }
 }
 
-/// The caller, as the cluster is to know it.
+/// The source of a client's credentials.
 #[derive(Clone)]
 pub(crate) enum Caller {
-    /// One proof for all calls.
+    /// The same credential for every request.
     Same(Proof),
-    /// A session that is begun again before it ends.
+    /// A role session that is renewed before it expires.
     InSession(Arc<Renewal>),
 }
 
-/// The proof for the attempts at one call.
+/// The credential used by the attempts of one call.
 pub(crate) struct Held {
     pub(crate) proof: Proof,
-    /// Time when its session began, of one that can be begun again.
+    /// When the session was created, if it is renewable.
     begun: Option<Instant>,
-    /// True if another proof was refused in the same call.
+    /// True if another credential was already rejected during this call.
     is_second: bool,
 }
 
 impl Held {
-    /// Returns whether the session was refused as one that has ended, and a new one may help.
+    /// Returns true if the error means that the session expired or was revoked, and a new session may help.
     pub(crate) fn has_ended(&self, error: &AttemptError) -> bool {
         let code = match &error.why {
             Why::Answer(refusal) => refusal.code,
@@ -68,7 +68,7 @@ impl Held {
 }
 
 impl Caller {
-    /// Returns whether calls are signed.
+    /// Returns true if requests are signed with an access key.
     pub(crate) fn signs(&self) -> bool {
         match self {
             Self::Same(proof) => matches!(proof, Proof::Signature(_)),
@@ -76,10 +76,8 @@ impl Caller {
         }
     }
 
-    /// The proof for a call, or for the rest of it when `refused` was not taken.
-    ///
-    /// # Errors
-    /// [`Error`] when a session has ended and no other one can be begun.
+    /// Returns the credential for a call, or a replacement if `refused` was rejected. Fails if a new session is needed
+    /// and cannot be created.
     pub(crate) async fn prove(&self, refused: Option<&Held>) -> Result<Held, Error> {
         let is_second = refused.is_some();
         match self {
@@ -101,26 +99,26 @@ struct Session {
     begun: Instant,
 }
 
-/// Sessions of a role, each begun before the one before it ends.
+/// Renews a role session before it expires.
 pub(crate) struct Renewal {
-    /// The caller that begins them.
+    /// The identity that assumes the role.
     base: Cluster,
     request: AssumeRoleRequest,
     length: Duration,
     session: Mutex<Option<Session>>,
-    /// Held while a session is begun.
+    /// Held while a session is being created.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Renewal {
     pub(crate) fn new(base: &Cluster, request: AssumeRoleRequest) -> Arc<Self> {
-        // The clocks of client and cluster need not agree, but both know how long an hour is.
+        // Use the duration instead of the expiry time, because the client's and the cluster's clocks may differ.
         let seconds = request.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let length = seconds.map_or(DEFAULT_SESSION, Duration::from_secs);
         Arc::new(Self { base: base.linearizable(), request, length, session: Mutex::default(), turn: Arc::default() })
     }
 
-    /// The present session. In the last quarter of its time another one is begun aside.
+    /// Returns the current session. In the last quarter of its lifetime, also starts a renewal in the background.
     async fn session(self: &Arc<Self>) -> Result<Session, Error> {
         let present = self.lock().clone();
         let Some(session) = present else { return self.after(None).await };
@@ -142,7 +140,7 @@ impl Renewal {
         Ok(session)
     }
 
-    /// A session that began later than at that time; another call may have begun it.
+    /// Returns a session newer than `begun`, creating one unless a concurrent call already has.
     async fn after(&self, begun: Option<Instant>) -> Result<Session, Error> {
         let _turn = self.turn.lock().await;
         let present = self.lock().clone().filter(|session| Some(session.begun) > begun);
@@ -197,7 +195,7 @@ mod tests {
         read().await;
         assert_eq!(cluster.sessions(), 1);
 
-        // In the last quarter the old session still serves, while the next one is begun.
+        // In the last quarter of its lifetime, the old session is used while the next one is created.
         sleep(Duration::from_secs(800)).await;
         read().await;
         tokio::task::yield_now().await;

@@ -1,7 +1,7 @@
-//! The client certificate, as a node looks at it.
+//! Diagnoses why a node would reject the client certificate.
 //!
-//! A node that refuses a certificate closes the connection, and its reason is often lost on the way. The client has the
-//! same certificate, so it can look for the reason itself.
+//! A node that rejects a certificate closes the connection, and the TLS alert with the reason is often lost. The client
+//! can inspect the certificate and find the reason itself.
 
 use std::fmt;
 use std::path::Path;
@@ -11,19 +11,18 @@ use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{ASN1Time, FromDer, GeneralName, X509Certificate};
 
-/// The parts of a client certificate for which a node refuses it.
+/// The properties of a client certificate that can cause a node to reject it.
 #[derive(Debug)]
 pub(crate) struct Leaf {
-    /// The file that has it, if it was given as one.
+    /// The path, if the certificate came from a file.
     file: Option<Arc<Path>>,
     begins: Timestamp,
     ends: Timestamp,
-    /// Number of URIs among its subject alternative names.
     uris: usize,
 }
 
 impl Leaf {
-    /// Reads a certificate; `None` for one that is none.
+    /// Parses a certificate, or returns `None` if it is malformed.
     pub(crate) fn read(certificate: &CertificateDer<'_>, file: Option<Arc<Path>>) -> Option<Self> {
         let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
         let names = certificate.subject_alternative_name().ok()?;
@@ -33,7 +32,7 @@ impl Leaf {
         Some(Self { file, begins: time(validity.not_before), ends: time(validity.not_after), uris })
     }
 
-    /// The reason for which a node refuses the certificate at this time, if there is one.
+    /// Returns the reason why a node would reject the certificate at `now`, if any.
     pub(crate) fn fault(&self, now: Timestamp) -> Option<String> {
         let Self { begins, ends, .. } = self;
         if *ends < now {
@@ -51,7 +50,6 @@ impl Leaf {
         Some(format!("{self}, which ends on {ends}, has {found} among its subject alternative names, {needed}"))
     }
 
-    /// The end of the certificate.
     pub(crate) const fn ends(&self) -> Timestamp {
         self.ends
     }
@@ -66,7 +64,8 @@ impl fmt::Display for Leaf {
     }
 }
 
-/// The end of a certificate without one is beyond all times.
+/// Converts a certificate time. The out-of-range date of a certificate that never expires becomes the maximum
+/// timestamp.
 fn time(time: ASN1Time) -> Timestamp {
     Timestamp::from_second(time.timestamp()).unwrap_or(Timestamp::MAX)
 }

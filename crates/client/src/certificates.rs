@@ -1,4 +1,4 @@
-//! The certificates of a cluster, and the authorities that sign them.
+//! Management of node certificates and certificate authorities (CAs).
 
 use proto::cluster::v1 as pb;
 use zeroize::Zeroizing;
@@ -7,61 +7,62 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::fate::Repeat;
 
-/// The certificates of a cluster.
+/// The certificates and CAs of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterCertificates {
-    /// Certificates of the members, by node.
+    /// The members' certificates, ordered by node.
     pub certificates: Vec<NodeCertificate>,
-    /// The authorities that sign them.
+    /// The CAs that issue them.
     pub authorities: Vec<AuthorityStatus>,
-    /// Clients that were seen lately and whose certificates end within 30 days.
+    /// Recently seen clients whose certificates expire within 30 days.
     pub clients: Vec<EndingClient>,
 }
 
-/// A certificate of a member.
+/// A member's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeCertificate {
-    /// The member.
+    /// The node ID.
     pub node: u64,
-    /// `node` for that of the peer port, `server` for that of the client port.
+    /// `node` for the peer port's certificate, `server` for the client port's.
     pub kind: String,
-    /// The end of the certificate, in milliseconds since the epoch, as all times here.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub ends_ms: u64,
-    /// Time from which the member renews it; `None` if an operator has to.
+    /// When the node starts renewing the certificate, in milliseconds since the Unix epoch, or `None` if an operator
+    /// must renew it.
     pub renews_ms: Option<u64>,
-    /// The member's file.
+    /// The path of the certificate on the node.
     pub path: String,
 }
 
-/// An authority of the cluster.
+/// The status of a cluster CA.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthorityStatus {
-    /// `node` or `server`, after the certificates that it signs.
+    /// The kind of certificate that the CA issues: `node` or `server`.
     pub authority: String,
-    /// 1 for the first one, and one more for each that follows.
+    /// The CA's generation, which starts at 1 and increases with each replacement.
     pub number: u32,
-    /// The authority's certificate, PEM.
+    /// The PEM-encoded CA certificate.
     pub certificate: String,
-    /// The one before it, PEM, as long as it is trusted.
+    /// The PEM-encoded certificate of the previous CA, while it is still trusted.
     pub former: Option<String>,
-    /// Members that have no certificate of it yet.
+    /// The members that do not yet have a certificate from this CA.
     pub waits_for: Vec<u64>,
 }
 
-/// A client whose certificate ends soon.
+/// A client whose certificate expires soon.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndingClient {
     /// The URI in the certificate.
     pub name: String,
-    /// The end of the certificate.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub ends_ms: u64,
 }
 
 impl Client {
-    /// The certificates of all members, and the authorities that sign them.
+    /// Returns the certificates of all members and the CAs that issue them.
     ///
     /// # Errors
-    /// [`Error`]; refused while the cluster has the first level.
+    /// Returns an [`Error`] if the request fails. It is rejected while the cluster version is 1.
     pub async fn certificates(&self) -> Result<ClusterCertificates, Error> {
         let answer = self.cluster.administer(Repeat::Read, pb::ListCertificatesRequest {}).await?;
         let pb::ListCertificatesResponse { certificates, authorities, clients, applied_index: _ } = answer;
@@ -87,11 +88,10 @@ impl Client {
         })
     }
 
-    /// Gives the cluster an authority with its key, both PEM: of `node` or of `server` certificates. Doing it again is
-    /// harmless.
+    /// Installs the `node` or `server` CA from a PEM-encoded certificate and private key. This operation is idempotent.
     ///
     /// # Errors
-    /// [`Error`]; refused while the authority before the present one is still trusted.
+    /// Returns an [`Error`] if the request fails. It is rejected while the previous CA is still trusted.
     pub async fn set_authority(
         &self,
         authority: &str,
@@ -106,19 +106,19 @@ impl Client {
         self.cluster.administer(Repeat::Harmless, message).await.map(drop)
     }
 
-    /// Ends the trust in the authority before the present one. Doing it again is harmless.
+    /// Stops trusting the previous `node` or `server` CA. This operation is idempotent.
     ///
     /// # Errors
-    /// [`Error`]; refused while a member has a certificate of it.
+    /// Returns an [`Error`] if the request fails. It is rejected while a member still has a certificate from that CA.
     pub async fn drop_authority(&self, authority: &str) -> Result<(), Error> {
         let message = pb::DropAuthorityRequest { authority: authority.to_owned() };
         self.cluster.administer(Repeat::Harmless, message).await.map(drop)
     }
 
-    /// Begins or ends the trust in an authority of clients, PEM. Doing it again is harmless.
+    /// Starts or stops trusting a PEM-encoded client CA. This operation is idempotent.
     ///
     /// # Errors
-    /// [`Error`]; refused if a member would trust none any more.
+    /// Returns an [`Error`] if the request fails. It is rejected if a member would be left without a trusted client CA.
     pub async fn set_client_authority(&self, certificate: &str, trusted: bool) -> Result<(), Error> {
         let message = pb::SetClientAuthorityRequest { certificate: certificate.to_owned(), trusted };
         self.cluster.administer(Repeat::Harmless, message).await.map(drop)

@@ -1,4 +1,4 @@
-//! The client.
+//! The client handle and its per-call overrides.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::caller::{Caller, Proof, Renewal};
 use crate::failover::Cluster;
 use crate::keeper::Keeper;
 
-/// A cluster, as one caller sees it. Clones are cheap and share the connections and the kept values.
+/// A client for a Conclave cluster. Clones are cheap and share connections and cached values.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) cluster: Arc<Cluster>,
@@ -21,45 +21,48 @@ pub struct Client {
 }
 
 impl Client {
-    /// Begins a client.
+    /// Returns a builder for configuring a client.
     pub fn builder() -> Builder {
         Builder::default()
     }
 
-    /// Makes a client of what [`Builder::from_env`] reads. Must be called inside a tokio runtime.
+    /// Creates a client from the environment variables listed in [`Builder::from_env`]. Must be called within a Tokio
+    /// runtime.
     ///
     /// # Errors
-    /// [`ConfigError`] when a variable is not set or what it names cannot be used.
+    /// Returns a [`ConfigError`] if a required variable is not set, or if its value or file is invalid.
     pub fn from_env() -> Result<Self, ConfigError> {
         Builder::from_env()?.connect()
     }
 
-    /// The same client with another time for each call: `client.with_deadline(SHORT).get_secret_value("prod/db")`.
+    /// Returns a client with a different deadline per call, as in
+    /// `client.with_deadline(SHORT).get_secret_value("prod/db")`.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
         Self { cluster: Arc::new(self.cluster.within(deadline)), keeper: self.keeper.clone() }
     }
 
-    /// The same client with reads of another consistency.
+    /// Returns a client with a different read consistency.
     #[must_use]
     pub fn with_consistency(&self, consistency: Consistency) -> Self {
         Self { cluster: Arc::new(self.cluster.with_consistency(consistency)), keeper: self.keeper.clone() }
     }
 
-    /// The same client in another region. It keeps values of its own.
+    /// Returns a client for another region. It has a separate cache.
     ///
     /// # Errors
-    /// [`ConfigError::Region`] for a text that is no region.
+    /// Returns [`ConfigError::Region`] if the region name is invalid.
     pub fn with_region(&self, region: &str) -> Result<Self, ConfigError> {
         let region = Region::parse(region).map_err(|_| ConfigError::Region(region.to_owned()))?;
         Ok(self.other(self.cluster.in_region(&region)))
     }
 
-    /// The same client in a session, with the permissions of the session. The token must be one that was begun with
-    /// this client's certificate. The session ends at its time; that of [`Self::in_role`] renews itself.
+    /// Returns a client that uses an existing session and has that session's permissions. The session must have been
+    /// created with this client's certificate. It is not renewed when it expires; use [`Self::in_role`] for automatic
+    /// renewal.
     ///
     /// # Errors
-    /// [`ConfigError`] for a text that is no token, and for a client with an access key.
+    /// Returns a [`ConfigError`] if the token is malformed or this client uses an access key.
     pub fn in_session(&self, token: &str) -> Result<Self, ConfigError> {
         if self.cluster.signs() {
             return Err(ConfigError::SessionOfAccessKey);
@@ -68,10 +71,10 @@ impl Client {
         Ok(self.other(self.cluster.called_by(Caller::Same(proof))))
     }
 
-    /// The same client in a role, in a session that is begun with the first call and renews itself.
+    /// Returns a client that assumes a role. The session is created on the first call and renewed automatically.
     ///
     /// # Errors
-    /// [`ConfigError::OneTimeCode`] for a request with the code of an MFA device.
+    /// Returns [`ConfigError::OneTimeCode`] if the request contains an MFA code.
     pub fn in_role(&self, request: AssumeRoleRequest) -> Result<Self, ConfigError> {
         if request.token_code.is_some() {
             return Err(ConfigError::OneTimeCode);
@@ -85,7 +88,7 @@ impl Client {
         Self { cluster: Arc::new(cluster), keeper: Arc::new(keeper) }
     }
 
-    /// A client that sees other secrets, or may read others, and so keeps values of its own.
+    /// Derives a client with a separate cache, because it sees different secrets or has different permissions.
     fn other(&self, cluster: Cluster) -> Self {
         Self::new(cluster, self.keeper.options())
     }

@@ -1,4 +1,4 @@
-//! Administration of the cluster.
+//! Cluster administration: status, membership, upgrades and quotas.
 
 use std::time::Duration;
 
@@ -10,234 +10,235 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::fate::Repeat;
 
-/// The members of a cluster.
+/// The status of a cluster's members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterStatus {
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster_id: String,
-    /// Every member, by id, those that cannot be reached too.
+    /// All members, including unreachable ones, ordered by node ID.
     pub nodes: Vec<NodeStatus>,
 }
 
-/// The members of a cluster, and whether they can do anything.
+/// The status of a cluster's members, quorum and backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClusterHealth {
-    /// The members.
+    /// The status of each member.
     pub status: ClusterStatus,
-    /// The members that answer and find no leader which a majority follows: they serve no requests.
+    /// Reachable members that have no leader with a quorum, and therefore serve no requests.
     pub without_quorum: Vec<u64>,
-    /// True for a cluster that was restored from a backup, until [`Client::resume_cluster`]: no secret is rotated, and
-    /// nothing due is removed.
+    /// True after a restore from a backup, until [`Client::resume_cluster`] is called. Rotations and scheduled
+    /// deletions are paused meanwhile.
     pub held: bool,
-    /// The scheduled backups, as the node that answers knows them; `None` without a schedule.
+    /// The status of scheduled backups according to the responding node, or `None` if there is no schedule.
     pub backups: Option<BackupHealth>,
 }
 
-/// The scheduled backups of a cluster.
+/// The status of scheduled backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupHealth {
-    /// Time of the last one that was made and read back, in milliseconds since the epoch, and its bytes.
+    /// The time (in milliseconds since the Unix epoch) and size (in bytes) of the last backup that was written and
+    /// verified.
     pub last: Option<(u64, u64)>,
-    /// The reason why the last attempt has failed, if it has.
+    /// The error of the last attempt, if it failed.
     pub failure: Option<String>,
-    /// True if two backups that were due are missing.
+    /// True if two scheduled backups were missed.
     pub overdue: bool,
 }
 
-/// One member.
+/// The status of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// The id.
+    /// The node ID.
     pub id: u64,
-    /// `host:port` of its peer port.
+    /// The `host:port` address of the peer port.
     pub address: String,
-    /// The node's status; `None` if the node that answers cannot reach it.
+    /// The node's own report, or `None` if the responding node cannot reach it.
     pub facts: Option<NodeFacts>,
 }
 
-/// The status of a node, as the node reports it.
+/// A node's self-reported status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeFacts {
-    /// The role; [`Role::Unspecified`] for one that this build does not know.
+    /// The Raft role, or [`Role::Unspecified`] if this client version does not recognize it.
     pub role: Role,
-    /// The term.
+    /// The current Raft term.
     pub term: u64,
-    /// The last entry of its log.
+    /// The index of the last log entry.
     pub last_log: u64,
-    /// The last entry that it knows to be committed.
+    /// The highest log index known to be committed.
     pub committed: u64,
-    /// The last entry in its state.
+    /// The highest log index applied to the state.
     pub applied: u64,
-    /// The last entry in its checkpoint.
+    /// The highest log index included in the checkpoint.
     pub checkpoint: u64,
-    /// The leader that it knows.
+    /// The ID of the leader, if known.
     pub leader: Option<u64>,
-    /// True if the node waits to be unsealed.
+    /// True if the node is waiting to be unsealed.
     pub sealed: bool,
-    /// The version that it runs.
+    /// The node's software version.
     pub version: String,
 }
 
-/// The level of a cluster: the version of the data that its members write.
+/// The status of the cluster version (level), which determines the data format that members write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradeStatus {
-    /// The level.
+    /// The current cluster version.
     pub level: u32,
-    /// True if the level does not rise by itself.
+    /// True if automatic upgrades of the cluster version are on hold.
     pub held: bool,
-    /// Time until it does; `None` if that is not to be expected.
+    /// The time until the automatic upgrade, or `None` if none is pending.
     pub rises_in: Option<Duration>,
-    /// Every member, by id.
+    /// All members, ordered by node ID.
     pub nodes: Vec<NodeLevels>,
 }
 
-/// The levels of one member.
+/// The cluster versions that one member supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeLevels {
-    /// The member.
+    /// The node ID.
     pub id: u64,
-    /// The levels, or the reason why they are not known.
+    /// The supported versions, or the reason why they are unknown.
     pub result: Result<KnownLevels, String>,
 }
 
-/// The levels that a node knows, as it reports them.
+/// A node's self-reported range of supported cluster versions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownLevels {
-    /// The version that it runs.
+    /// The node's software version.
     pub version: String,
-    /// The oldest level that the version knows.
+    /// The oldest supported cluster version.
     pub oldest: u32,
-    /// The newest.
+    /// The newest supported cluster version.
     pub newest: u32,
-    /// The level that a program must know to read the node's files.
+    /// The cluster version that a binary must support to read the node's files.
     pub in_files: u32,
 }
 
-/// The remains of a destroyed encryption key.
+/// Reports whether a destroyed key's material may remain on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShredStatus {
-    /// The key's id.
+    /// The key ID.
     pub key_id: String,
-    /// Time when the key's material left the state, in milliseconds since the epoch; `None` for a key that still
-    /// exists.
+    /// When the key material was removed from the state, in milliseconds since the Unix epoch, or `None` if the key
+    /// still exists.
     pub destroyed_ms: Option<u64>,
-    /// The last log index whose entry may have the material.
+    /// The highest log index whose entry may contain the key material.
     pub destroyed_index: Option<u64>,
-    /// The end of the deletion window of a key that is there, in milliseconds since the epoch.
+    /// When the deletion window of a key that still exists ends, in milliseconds since the Unix epoch.
     pub deletion_ms: Option<u64>,
-    /// True if no file of any member has the material; `None` if that depends on members that do not answer.
+    /// True if no file on any member contains the key material, or `None` if that depends on unreachable members.
     pub gone: Option<bool>,
-    /// Every member, by id.
+    /// All members, ordered by node ID.
     pub nodes: Vec<NodeRemains>,
 }
 
-/// The remains of a key in the files of one member.
+/// Reports whether a key's material may remain on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeRemains {
-    /// The member.
+    /// The node ID.
     pub id: u64,
-    /// The files that may have the material, or the reason why that is not known.
+    /// The files that may contain the key material, or the reason why this is unknown.
     pub result: Result<KeyRemains, String>,
 }
 
-/// The files of a member that may have the material of a key.
+/// The kinds of file on a member that may contain a key's material.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyRemains {
-    /// In a file of the log.
+    /// True if a Raft log file may contain it.
     pub log: bool,
-    /// In the files of the checkpoints.
+    /// True if the checkpoint files may contain it.
     pub checkpoints: bool,
-    /// In a snapshot that is being received.
+    /// True if a snapshot that is being received may contain it.
     pub snapshot: bool,
-    /// In so many directories that were set aside when the node began anew.
+    /// The number of directories, set aside when the node was reinitialized, that may contain it.
     pub set_aside: u32,
 }
 
-/// An upper limit on the number of things that callers make.
+/// A configurable limit on the resources that callers can create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quota {
-    /// The name, in kebab case.
+    /// The quota's name, in kebab case.
     pub name: String,
-    /// The things that are counted, with the unit and AWS's own value.
+    /// A description of what is limited, including the unit and AWS's value.
     pub description: String,
-    /// The value.
+    /// The current value.
     pub value: u64,
     /// The default value.
     pub default: u64,
-    /// The lowest value that it can have.
+    /// The minimum allowed value.
     pub lowest: u64,
-    /// The highest.
+    /// The maximum allowed value.
     pub highest: u64,
 }
 
 /// The result of a checkpoint on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeCheckpoint {
-    /// The member.
+    /// The node ID.
     pub id: u64,
-    /// The log index of its checkpoint, or why there is none.
+    /// The log index of the checkpoint, or an error message.
     pub result: Result<u64, String>,
 }
 
 /// The digest of one member's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeDigest {
-    /// The member.
+    /// The node ID.
     pub id: u64,
-    /// The log index and the SHA-256 digest of the state that it shows, or why there is none.
+    /// The applied log index and the SHA-256 digest of the state at that index, or an error message.
     pub result: Result<(u64, Vec<u8>), String>,
 }
 
-/// The audit records of one member.
+/// The result of verifying the audit trail on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeTrail {
-    /// The member.
+    /// The node ID.
     pub id: u64,
-    /// A chain for each node whose records it has, or the reason why they cannot be read.
+    /// One hash chain for each node whose records this member stores, or the reason why they cannot be read.
     pub result: Result<Vec<TrailChain>, String>,
 }
 
-/// Audit records of one node that follow each other.
+/// A hash chain of consecutive audit records from one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrailChain {
-    /// Node that wrote the records.
+    /// The node that wrote the records.
     pub node: u64,
-    /// Number of the first record.
+    /// The sequence number of the first record.
     pub first: u64,
-    /// Number of the last record.
+    /// The sequence number of the last record.
     pub last: u64,
-    /// Anchors that the records agree with.
+    /// The number of anchors that match the records.
     pub anchors: u64,
-    /// The first fault.
+    /// The first verification failure, if any.
     pub fault: Option<TrailFault>,
 }
 
-/// The first fault of a chain of audit records.
+/// The first verification failure in a hash chain of audit records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrailFault {
-    /// Number of the first record that may be wrong.
+    /// The sequence number of the first suspect record.
     pub sequence: u64,
-    /// Time of the record before it, in milliseconds since the epoch.
+    /// The time of the preceding record, in milliseconds since the Unix epoch.
     pub after_ms: u64,
-    /// The fault.
+    /// A description of the failure.
     pub what: String,
 }
 
 impl Client {
-    /// The status of every member, as seen from the node that answers.
+    /// Returns the status of every member, as seen by the responding node.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn cluster_status(&self) -> Result<ClusterStatus, Error> {
         Ok(self.cluster_health().await?.status)
     }
 
-    /// The same, with the members that have no quorum.
+    /// Returns the status of every member, along with quorum, restore and backup status.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn cluster_health(&self) -> Result<ClusterHealth, Error> {
         let answer = self.cluster.administer(Repeat::Read, pb::StatusRequest {}).await?;
         let has_none = |node: &&pb::NodeStatus| node.facts.as_ref().is_some_and(|facts| facts.quorum == Some(false));
@@ -252,46 +253,46 @@ impl Client {
         Ok(ClusterHealth { status, without_quorum, held: answer.held, backups })
     }
 
-    /// Forces a checkpoint on every member that can be reached.
+    /// Forces a checkpoint on every reachable member.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn cluster_checkpoint(&self) -> Result<Vec<NodeCheckpoint>, Error> {
         let answer = self.cluster.administer(Repeat::Harmless, pb::CheckpointRequest {}).await?;
         answer.nodes.into_iter().map(node_checkpoint).collect()
     }
 
-    /// The digest of every member's state.
+    /// Returns the digest of every member's state.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn cluster_digest(&self) -> Result<Vec<NodeDigest>, Error> {
         let answer = self.cluster.administer(Repeat::Read, pb::DigestRequest {}).await?;
         answer.nodes.into_iter().map(node_digest).collect()
     }
 
-    /// Has every member follow the chains of audit records that it has, and compare them with their anchors.
+    /// Verifies the audit hash chains on every member against their anchors.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn verify_trail(&self) -> Result<Vec<NodeTrail>, Error> {
         let answer = self.cluster.administer(Repeat::Read, pb::VerifyTrailRequest {}).await?;
         Ok(answer.nodes.into_iter().map(node_trail).collect())
     }
 
-    /// The anchors of the audit trail, as signed lines.
+    /// Returns the audit trail's anchors as signed lines.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn trail_anchors(&self) -> Result<Vec<String>, Error> {
         Ok(self.cluster.administer(Repeat::Read, pb::ListTrailAnchorsRequest {}).await?.lines)
     }
 
-    /// Adds a node, whose two ports are at these addresses, and makes it a voter once it has caught up. Answers the
-    /// voters afterwards. Doing it again is harmless.
+    /// Adds a node and promotes it to a voter once it has caught up. Returns the resulting voters. This operation is
+    /// idempotent.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn add_node(&self, id: u64, peer_address: &str, client_address: &str) -> Result<Vec<u64>, Error> {
         let message =
             pb::AddNodeRequest { id, peer_address: peer_address.to_owned(), client_address: client_address.to_owned() };
@@ -299,66 +300,69 @@ impl Client {
         Ok(answer.voters)
     }
 
-    /// Takes a node out of the cluster for good; its id is not given again. Answers the voters afterwards. Doing it
-    /// again is harmless.
+    /// Permanently removes a node; its ID cannot be reused. Returns the resulting voters. This operation is idempotent.
     ///
     /// # Errors
-    /// [`Error`]; refused are an id that is no member's, and a removal after which the cluster had no quorum.
+    /// Returns an [`Error`] if the request fails. It is rejected if `id` is not a member or the cluster would lose its
+    /// quorum.
     pub async fn remove_node(&self, id: u64) -> Result<Vec<u64>, Error> {
         let message = pb::RemoveNodeRequest { id };
         let answer = self.cluster.administer(Repeat::Harmless, message).await?;
         Ok(answer.voters)
     }
 
-    /// Hands leadership to a voter: `id`, or the one that is least behind. Answers the leader afterwards.
+    /// Transfers leadership to the voter `id`, or to the most up-to-date voter if `id` is `None`. Returns the new
+    /// leader.
     ///
     /// # Errors
-    /// [`Error`]; refused when no such voter can lead.
+    /// Returns an [`Error`] if the request fails. It is rejected if no such voter can become leader.
     pub async fn transfer_leader(&self, id: Option<u64>) -> Result<u64, Error> {
-        // Without a name, a second one would move the leadership on.
+        // Without a target, a retry would transfer leadership again.
         let repeat = if id.is_some() { Repeat::Harmless } else { Repeat::Never };
         let answer = self.cluster.administer(repeat, pb::TransferLeaderRequest { id }).await?;
         Ok(answer.leader)
     }
 
-    /// The level of the cluster, and the releases that its members run.
+    /// Returns the cluster version and the software version of each member.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn upgrade_status(&self) -> Result<UpgradeStatus, Error> {
         upgrade(self.cluster.administer(Repeat::Read, pb::UpgradeStatusRequest {}).await?)
     }
 
-    /// Has the level stay until [`Self::finalize_upgrade`]. Doing it again is harmless.
+    /// Holds the cluster version until [`Self::finalize_upgrade`] is called. This operation is idempotent.
     ///
     /// # Errors
-    /// [`Error`]; refused at the first level.
+    /// Returns an [`Error`] if the request fails. It is rejected while the cluster version is 1.
     pub async fn hold_upgrade(&self) -> Result<UpgradeStatus, Error> {
         upgrade(self.cluster.administer(Repeat::Harmless, pb::HoldUpgradeRequest {}).await?)
     }
 
-    /// Raises the level to the newest one that a member knows. Doing it again is harmless.
+    /// Raises the cluster version to the newest one that any member supports. This operation is idempotent.
     ///
     /// # Errors
-    /// [`Error`]; refused while a member does not know that level, or does not answer.
+    /// Returns an [`Error`] if the request fails. It is rejected if a member is unreachable or does not support that
+    /// version.
     pub async fn finalize_upgrade(&self) -> Result<UpgradeStatus, Error> {
         upgrade(self.cluster.administer(Repeat::Harmless, pb::FinalizeUpgradeRequest {}).await?)
     }
 
-    /// Takes this level back, so that the members can run the release before. Doing it again is harmless, and waits for
-    /// members whose files still have the level.
+    /// Reverts the upgrade to cluster version `level`, so that members can be downgraded to the previous release. This
+    /// operation is idempotent, and repeating it waits for members whose files still use that version.
     ///
     /// # Errors
-    /// [`Error`]; refused while records need the level, or a member does not answer.
+    /// Returns an [`Error`] if the request fails. It is rejected if stored data requires that version or a member is
+    /// unreachable.
     pub async fn revert_upgrade(&self, level: u32) -> Result<UpgradeStatus, Error> {
         upgrade(self.cluster.administer(Repeat::Harmless, pb::RevertUpgradeRequest { level }).await?)
     }
 
-    /// The remains of a destroyed encryption key in the files of the members. The key is named by its id or its ARN.
-    /// With `compact`, the members first rewrite their files, so that they hold nothing that has left the state.
+    /// Reports which members' files may still contain the material of a destroyed key. `key_id` is a key ID or ARN. If
+    /// `compact` is true, the members first rewrite their files to purge everything that was removed from the state.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn shred_status(&self, key_id: &str, compact: bool) -> Result<ShredStatus, Error> {
         let message = pb::ShredStatusRequest { key_id: key_id.to_owned(), compact };
         let repeat = if compact { Repeat::Harmless } else { Repeat::Read };
@@ -368,20 +372,23 @@ impl Client {
         Ok(ShredStatus { key_id, destroyed_ms, destroyed_index, deletion_ms, gone, nodes })
     }
 
-    /// All quotas of the cluster.
+    /// Lists the cluster's quotas.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn quotas(&self) -> Result<Vec<Quota>, Error> {
         let answer = self.cluster.administer(Repeat::Read, pb::ListQuotasRequest {}).await?;
         Ok(answer.quotas.into_iter().map(quota).collect())
     }
 
-    /// Gives a quota another value, within its bounds. What is there stays, also if it is more, but the next new
-    /// version of a secret drops the versions above the quota that have no label. Doing it again is harmless.
+    /// Sets a quota. This operation is idempotent.
+    ///
+    /// Existing resources above the new value are retained, except that creating a secret version removes that secret's
+    /// unlabeled versions in excess of the quota.
     ///
     /// # Errors
-    /// [`Error`]; refused are a name that no quota has and a value outside of its bounds.
+    /// Returns an [`Error`] if the request fails. It is rejected if the quota does not exist or the value is out of
+    /// range.
     pub async fn set_quota(&self, name: &str, value: u64) -> Result<Quota, Error> {
         let message = pb::SetQuotaRequest { name: name.to_owned(), value };
         let answer = self.cluster.administer(Repeat::Harmless, message).await?;

@@ -16,26 +16,27 @@ use crate::builder::ConfigError;
 use crate::greeting::{Greeted, greet};
 use crate::tls::{HTTP_2, Tls};
 
-/// Time for one connect: name, TCP, TLS and the node's first bytes.
+/// Timeout for establishing a connection: DNS, TCP, TLS and the node's first bytes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between pings while calls are under way. A call on a connection that was idle for longer pings at once.
+/// Ping interval while requests are in flight. A request on a connection that has been idle for longer triggers a ping
+/// immediately.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(3);
-/// Time for the answer to a ping; a node that does not answer is given up.
+/// The connection is closed if a ping is not acknowledged within this time.
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A connection that could not be made. Nothing was asked of the node.
+/// A failure to connect. No request was sent.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NoConnection {
-    /// The network, the node or the node's certificate.
+    /// A failure of the network, the node or the server certificate.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The node has refused the client certificate, which has this fault.
+    /// The node rejected the client certificate for this reason.
     #[error("{0}")]
     Certificate(String),
 }
 
-/// A channel to the client port at `address`, whose host the server's certificate must carry. It connects when it is
-/// first used, and again after its connection was lost.
+/// Creates a channel to the client port at `address`. The server certificate must match its host. The channel connects
+/// lazily and reconnects after a lost connection.
 pub(crate) fn channel(address: &str, tls: &Arc<Tls>) -> Result<Channel, ConfigError> {
     let Target { address, server_name, origin, dialled } =
         Target::parse(address).ok_or_else(|| ConfigError::Endpoint(address.to_owned()))?;
@@ -58,7 +59,7 @@ struct Target {
     server_name: ServerName<'static>,
     /// The scheme and authority that requests carry.
     origin: Uri,
-    /// The address for tonic: it refuses `https` without its own TLS.
+    /// The URI passed to tonic, which rejects `https` unless its own TLS is enabled.
     dialled: Uri,
 }
 

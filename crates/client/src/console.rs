@@ -1,6 +1,6 @@
-//! Questions that people ask, and their passwords for the console.
+//! Queries that back the web console, and console password management.
 //!
-//! Requests and answers are the messages of `conclave.console.v1` and `conclave.identity.v1`.
+//! Requests and responses are the messages of `conclave.console.v1` and `conclave.identity.v1`.
 
 pub use proto::console::v1::{
     AllowedPrincipal, CreateConsoleLinkRequest, CreateConsoleLinkResponse, DescribeNodeLoadRequest,
@@ -18,32 +18,32 @@ pub use proto::identity::v1::{
 use crate::messages::services;
 
 services! {
-    /// Questions that people ask about secrets and nodes.
+    /// Client for the console's queries about secrets and nodes.
     Console as console {
-        /// Makes a link that signs the caller in to the console, once and within 60 seconds.
+        /// Creates a single-use console sign-in link that expires after 60 seconds.
         Read create_console_link(CreateConsoleLinkRequest) -> CreateConsoleLinkResponse;
-        /// Finds and counts secrets.
+        /// Searches and counts secrets.
         Read search_secrets(SearchSecretsRequest) -> SearchSecretsResponse;
-        /// Lists the versions of a secret with their numbers and authors, and its last rotations.
+        /// Returns a secret's numbered versions with their authors, and its recent rotations.
         Read describe_secret_history(DescribeSecretHistoryRequest) -> DescribeSecretHistoryResponse;
-        /// Lists the principals that may do something to a secret.
+        /// Lists the principals that are allowed to access a secret.
         Read list_allowed_principals(ListAllowedPrincipalsRequest) -> ListAllowedPrincipalsResponse;
-        /// Tells which actions on a secret the caller would be denied.
+        /// Reports which actions on a secret the caller would be denied.
         Read explain_own_access(ExplainOwnAccessRequest) -> ExplainOwnAccessResponse;
-        /// Lists the next five windows of a schedule.
+        /// Returns the next five windows of a rotation schedule.
         Read preview_schedule(PreviewScheduleRequest) -> PreviewScheduleResponse;
-        /// Tells the load of the node that answers.
+        /// Returns the load of the responding node.
         Read describe_node_load(DescribeNodeLoadRequest) -> DescribeNodeLoadResponse;
     }
-    /// The passwords with which users sign in to the console.
+    /// Client for managing users' console passwords.
     LoginProfiles as login_profiles {
-        /// Gives a user a password.
+        /// Creates a console password for a user.
         Never create_login_profile(CreateLoginProfileRequest) -> CreateLoginProfileResponse;
-        /// Tells whether a user has a password.
+        /// Returns a user's login profile, which exists if the user has a console password.
         Read get_login_profile(GetLoginProfileRequest) -> GetLoginProfileResponse;
-        /// Replaces the password of a user.
+        /// Replaces a user's console password.
         Harmless update_login_profile(UpdateLoginProfileRequest) -> UpdateLoginProfileResponse;
-        /// Takes the password from a user.
+        /// Deletes a user's console password.
         Never delete_login_profile(DeleteLoginProfileRequest) -> DeleteLoginProfileResponse;
         /// Changes the caller's own password.
         Never change_password(ChangePasswordRequest) -> ChangePasswordResponse;

@@ -1,4 +1,4 @@
-//! The errors of a call.
+//! Errors returned by client calls.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,33 +7,32 @@ use proto::WireError;
 use tonic::Status;
 use types::ErrorCode;
 
-/// A call without an answer.
+/// The error returned by a failed call.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The request was refused. Trying it again as it is changes nothing.
+    /// The request was rejected. Retrying it unchanged will not help.
     #[error("{0}")]
     Refused(Refusal),
-    /// No endpoint served the request within the deadline or the number of attempts. Nothing was changed.
+    /// No endpoint served the request within the deadline or the retry limit. Nothing was changed.
     #[error("no endpoint serves the request, and nothing was changed: {0}")]
     Unavailable(AttemptError),
-    /// A write may or may not have been applied. Look at its object, or repeat the write with the same
-    /// ClientRequestToken.
+    /// A write may or may not have been applied. Check the resource, or retry with the same ClientRequestToken.
     #[error("the outcome of the write is unknown: it may have been applied: {0}")]
     OutcomeUnknown(AttemptError),
-    /// A read had no answer in time.
+    /// A read timed out.
     #[error("no answer within the deadline: {0}")]
     DeadlineExceeded(AttemptError),
-    /// The answer lacks a part that it must have.
+    /// The response is missing a required field.
     #[error("the answer has no {0}")]
     Incomplete(&'static str),
-    /// No node has confirmed a kept value for longer than [`Cache::max_stale`](crate::Cache::max_stale).
+    /// No node has confirmed a cached value for longer than [`Cache::max_stale`](crate::Cache::max_stale).
     #[error("the kept value is too old: no node has confirmed it for {} seconds", .0.as_secs())]
     Stale(Duration),
 }
 
 impl Error {
-    /// The code to branch on; `None` where no code says it, and for a code that this build does not know.
+    /// Returns the error code, or `None` if there is none or this client version does not recognize it.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             Self::Refused(refusal) => refusal.code,
@@ -43,7 +42,7 @@ impl Error {
         }
     }
 
-    /// The id of the request that was refused, or of the attempt that the error reports.
+    /// Returns the request ID of the rejected request or the reported attempt.
     pub fn request_id(&self) -> Option<&str> {
         match self {
             Self::Refused(refusal) => refusal.request_id.as_deref(),
@@ -52,22 +51,23 @@ impl Error {
         }
     }
 
-    /// Returns whether a write may have been applied although it has no answer.
+    /// Returns true if a write may have been applied despite the error.
     pub const fn is_outcome_unknown(&self) -> bool {
         matches!(self, Self::OutcomeUnknown(_))
     }
 }
 
-/// A refusal by the cluster.
+/// An error response from the cluster or a proxy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The code; `None` for one that this build does not know, or when the refusal is not the cluster's.
+    /// The error code, or `None` if this client version does not recognize it or the error did not come from the
+    /// cluster.
     pub code: Option<ErrorCode>,
-    /// The AWS code as it came, or the name of the gRPC status without one.
+    /// The AWS error code as received, or the name of the gRPC status if there is none.
     pub reason: String,
-    /// The text, for people.
+    /// The human-readable error message.
     pub message: String,
-    /// The id under which the cluster has recorded the request.
+    /// The ID under which the cluster recorded the request.
     pub request_id: Option<String>,
 }
 
@@ -77,7 +77,7 @@ impl Refusal {
         Self { code, reason, message, request_id: Some(request_id).filter(|id| !id.is_empty()) }
     }
 
-    /// Of something between here and the cluster.
+    /// Converts a status that did not come from the cluster, such as one from a proxy.
     pub(crate) fn of_other(status: &Status) -> Self {
         Self {
             code: None,
@@ -105,14 +105,14 @@ impl fmt::Display for Refusal {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{endpoint}: {why}")]
 pub struct AttemptError {
-    /// `host:port` of the endpoint.
+    /// The `host:port` address of the endpoint.
     pub endpoint: String,
-    /// The reason.
+    /// The cause of the failure.
     pub why: Why,
 }
 
 impl AttemptError {
-    /// The id under which the node has recorded the attempt.
+    /// Returns the ID under which the node recorded the attempt.
     pub fn request_id(&self) -> Option<&str> {
         match &self.why {
             Why::Answer(refusal) => refusal.request_id.as_deref(),
@@ -121,17 +121,17 @@ impl AttemptError {
     }
 }
 
-/// The reason why an attempt has failed.
+/// The cause of a failed attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Why {
-    /// The node answered with this.
+    /// The node returned an error response.
     Answer(Refusal),
-    /// There was no connection, or it was lost.
+    /// The connection could not be established or was lost.
     Connection(String),
-    /// The node has refused the client certificate. The text names the certificate's file and its fault.
+    /// The node rejected the client certificate. The message names the certificate file and the problem.
     Certificate(String),
-    /// The endpoint took too long.
+    /// The attempt timed out.
     NoAnswer,
 }
 

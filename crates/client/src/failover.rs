@@ -1,5 +1,4 @@
-//! One call over several endpoints: the order in which they are asked, the calls that are repeated, and the final
-//! result.
+//! Endpoint selection, retries and failover for unary calls.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -23,46 +22,43 @@ use crate::error::{AttemptError, Error, Why};
 use crate::fate::{BestFailure, Fate, Repeat, ended};
 use crate::link::{Answering, Link, unary};
 
-/// Time for a call with all its attempts, unless the client was told another.
+/// Default deadline for a call, including retries.
 pub(crate) const START_DEADLINE: Duration = Duration::from_secs(15);
-/// Time for a command of administration.
+/// Deadline for an administrative call.
 const ADMINISTRATION_DEADLINE: Duration = Duration::from_secs(60);
-/// Time in which a command of administration asks endpoints again that have answered. A command that took longer
-/// has waited for a quorum by itself, and its answer is the outcome.
+/// Period during which an administrative call retries endpoints that have already responded. A slower call has already
+/// waited for a quorum on the server, so its response is final.
 const ADMINISTRATION_AGAIN: Duration = Duration::from_secs(5);
-/// Time for a node to find something in a backup, and some more.
+/// The time that a node may take to search a backup, plus a margin.
 const SEARCH_DEADLINE: Duration = Duration::from_secs(11 * 60);
-/// Attempts of one call, over all endpoints.
+/// Maximum number of attempts per call, across all endpoints.
 const ATTEMPTS: usize = 10;
-/// Longest pause before the first attempt at an endpoint that has failed in this call; it doubles with each.
+/// Maximum backoff before the first retry of an endpoint. It doubles with each further retry.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
-/// Longest pause before any attempt at a call.
 const MOST_PAUSE: Duration = Duration::from_secs(1);
 
-/// Bounds of a call in time.
 #[derive(Clone, Copy, Debug)]
 struct Limits {
-    /// Time for all attempts.
+    /// Deadline for all attempts together.
     whole: Duration,
-    /// Time within which endpoints are asked again. Each is asked once in any case.
+    /// Period during which endpoints are retried. Each endpoint is tried once regardless.
     again: Duration,
 }
 
-/// One attempt at an endpoint.
+/// Sends one attempt to an endpoint.
 type Sending<'a> = dyn Fn(Link, Request<Bytes>) -> Answering + Sync + 'a;
-/// The attempts at a call, which end with the endpoint that has answered and its answer.
+/// Resolves to the endpoint that responded and its response.
 type Attempting<'a> = Pin<Box<dyn Future<Output = Result<(&'a Endpoint, Bytes), Error>> + Send + 'a>>;
 
-/// One node.
 pub(crate) struct Endpoint {
     pub(crate) address: Arc<str>,
     pub(crate) link: Link,
 }
 
-/// All nodes. The callers that are made of one client share them.
+/// All endpoints. Shared by all clients that are derived from the same one.
 pub(crate) struct Endpoints {
     all: Vec<Endpoint>,
-    /// The endpoint at which calls begin: one that has answered, or the next after one that has not.
+    /// The endpoint that calls try first: the last one that responded, or the successor of one that failed.
     preferred: AtomicUsize,
 }
 
@@ -75,7 +71,7 @@ impl Endpoints {
         self.preferred.load(Ordering::Relaxed)
     }
 
-    /// The endpoint at a position, which may go around.
+    /// Returns the endpoint at `position`, wrapping around.
     pub(crate) fn at(&self, position: usize) -> &Endpoint {
         &self.all[position % self.all.len()]
     }
@@ -84,20 +80,20 @@ impl Endpoints {
         self.preferred.store(position % self.all.len(), Ordering::Relaxed);
     }
 
-    /// Lets the next call begin behind this endpoint, unless another call knows better already.
+    /// Moves the preference past this endpoint, unless a concurrent call has already changed it.
     pub(crate) fn avoid(&self, position: usize) {
         let (position, next) = (position % self.all.len(), (position + 1) % self.all.len());
-        // Lost to another call.
+        // A failure means that another call won the race.
         let _ = self.preferred.compare_exchange(position, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 }
 
-/// The cluster as one caller asks it: all nodes, and what calls have in common.
+/// The endpoints, credentials and settings that a client's calls share.
 #[derive(Clone)]
 pub(crate) struct Cluster {
     pub(crate) endpoints: Arc<Endpoints>,
     region: Option<MetadataValue<Ascii>>,
-    /// Of reads, if not what they have anyway.
+    /// The consistency header for reads. `None` for the default, linearizable.
     consistency: Option<MetadataValue<Ascii>>,
     caller: Caller,
     deadline: Duration,
@@ -122,33 +118,27 @@ impl Cluster {
         }
     }
 
-    /// The same nodes with another caller.
     pub(crate) fn called_by(&self, caller: Caller) -> Self {
         Self { caller, ..self.clone() }
     }
 
-    /// The same with calls in another region.
     pub(crate) fn in_region(&self, region: &Region) -> Self {
         Self { region: region.as_str().parse().ok(), ..self.clone() }
     }
 
-    /// The same with another time for each call.
     pub(crate) fn within(&self, deadline: Duration) -> Self {
         Self { deadline, ..self.clone() }
     }
 
-    /// The same with reads of another consistency.
     pub(crate) fn with_consistency(&self, consistency: Consistency) -> Self {
         let relaxed = Some(consistency).filter(|consistency| *consistency != Consistency::Linearizable);
         Self { consistency: relaxed.and_then(|consistency| consistency.to_string().parse().ok()), ..self.clone() }
     }
 
-    /// The same with reads that see every write which was acknowledged before.
     pub(crate) fn linearizable(&self) -> Self {
         self.with_consistency(Consistency::Linearizable)
     }
 
-    /// Returns whether calls are signed with an access key.
     pub(crate) fn signs(&self) -> bool {
         self.caller.signs()
     }
@@ -157,28 +147,23 @@ impl Cluster {
         self.endpoints.all.iter().map(|endpoint| &*endpoint.address)
     }
 
-    /// Makes a call, at most [`ATTEMPTS`] times and within the deadline of the client.
+    /// Makes a call with at most [`ATTEMPTS`] attempts within the client's deadline.
     ///
     /// # Errors
-    /// [`Error`]; a write that may have been applied is [`Error::OutcomeUnknown`], whatever came afterwards.
+    /// Once an attempt may have applied a write, any failure of the call is [`Error::OutcomeUnknown`], regardless of
+    /// how later attempts failed.
     pub(crate) async fn call<M: Method>(&self, repeat: Repeat, message: M) -> Result<M::Response, Error> {
         let limits = Limits { whole: self.deadline, again: self.deadline };
         self.ask(repeat, limits, message).await
     }
 
-    /// Makes a call of administration, which ends as soon as every endpoint has said what came of it.
-    ///
-    /// # Errors
-    /// As [`Self::call`].
+    /// Makes an administrative call, which stops retrying once every endpoint has reported an outcome.
     pub(crate) async fn administer<M: Method>(&self, repeat: Repeat, message: M) -> Result<M::Response, Error> {
         let limits = Limits { whole: ADMINISTRATION_DEADLINE, again: ADMINISTRATION_AGAIN };
         self.ask(repeat, limits, message).await
     }
 
-    /// Makes a call for which a node reads a backup.
-    ///
-    /// # Errors
-    /// As [`Self::call`].
+    /// Makes a call that requires the node to read a backup, with a correspondingly long deadline.
     pub(crate) async fn search<M: Method>(&self, repeat: Repeat, message: M) -> Result<M::Response, Error> {
         self.ask(repeat, Limits { whole: SEARCH_DEADLINE, again: ADMINISTRATION_AGAIN }, message).await
     }
@@ -194,7 +179,7 @@ impl Cluster {
         })
     }
 
-    /// The attempts at a call in a box, so that they are compiled here and not for each method again.
+    /// Boxes the retry loop, so that it is compiled once instead of for each method.
     fn attempts<'a>(
         &'a self,
         repeat: Repeat,
@@ -206,7 +191,7 @@ impl Cluster {
         Box::pin(self.attempt(repeat, limits, path, message, send))
     }
 
-    /// Sends the message until an endpoint has answered it. Returns the endpoint and its answer.
+    /// Sends the message until an attempt succeeds or retrying stops. Returns the endpoint and its response.
     async fn attempt(
         &self,
         repeat: Repeat,
@@ -219,7 +204,7 @@ impl Cluster {
         let deadline = begun + limits.whole;
         let first = self.endpoints.preferred();
         let mut held = self.prove(None, deadline).await?;
-        // The latest attempt that may have applied the write. Other attempts may say that they changed nothing.
+        // The latest attempt that may have applied the write. It takes precedence over attempts that report no change.
         let mut in_doubt = None;
         let mut best = BestFailure::default();
         let mut attempt = 0;
@@ -266,16 +251,16 @@ impl Cluster {
         }
     }
 
-    /// The proof of the caller, or another one in the place of one that was refused.
+    /// Returns the caller's credential, or a replacement for a rejected one.
     ///
     /// # Errors
-    /// [`Error`] when a session cannot be begun by then. Nothing else was asked.
+    /// Fails if a session cannot be created before `deadline`. No other request is sent.
     pub(crate) async fn prove(&self, refused: Option<&Held>, deadline: Instant) -> Result<Held, Error> {
         let late = |_| self.endpoints.at(self.endpoints.preferred()).no_answer(Repeat::Read);
         timeout_at(deadline, self.caller.prove(refused)).await.map_err(late)?
     }
 
-    /// The request for a method at an endpoint, with all that it carries.
+    /// Builds the request for an endpoint, including its metadata and credential.
     pub(crate) fn request(
         &self,
         endpoint: &Endpoint,
@@ -301,7 +286,8 @@ impl Cluster {
         request
     }
 
-    /// None before an endpoint that has not been asked yet, then a drawn one; after Throttling always one.
+    /// Returns the backoff before an attempt: zero for an endpoint that has not been tried yet, otherwise random. A
+    /// throttled call always backs off.
     fn pause_before(&self, attempt: usize, fate: Fate) -> Duration {
         let asked_at_once = if fate == Fate::Throttled { 1 } else { self.endpoints.count() };
         pause(attempt, asked_at_once, MOST_PAUSE)
@@ -323,7 +309,7 @@ impl Endpoint {
     }
 }
 
-/// A drawn pause before an attempt of which so many come at once.
+/// Returns an exponential backoff with full jitter. The first `at_once` attempts have no backoff.
 pub(crate) fn pause(attempt: usize, at_once: usize, longest: Duration) -> Duration {
     let most = most_pause(attempt, at_once, longest);
     Duration::from_micros(u64::try_from(draw(usize::try_from(most.as_micros()).unwrap_or(0))).unwrap_or(0))
@@ -339,7 +325,7 @@ fn most_pause(attempt: usize, at_once: usize, longest: Duration) -> Duration {
     }
 }
 
-/// A number below `end`; 0 when there is none, or no randomness.
+/// Returns a random number below `end`, or 0 if `end` is 0 or no randomness is available.
 pub(crate) fn draw(end: usize) -> usize {
     let drawn = getrandom::u32().unwrap_or(0);
     usize::try_from(drawn).unwrap_or(0).checked_rem(end).unwrap_or(0)
@@ -357,11 +343,12 @@ mod tests {
         let pauses: Vec<u128> = (1..=ATTEMPTS).map(|attempt| most_pause(attempt, 3, MOST_PAUSE).as_millis()).collect();
         assert_eq!(pauses, [0, 0, 50, 100, 200, 400, 800, 1_000, 1_000, 1_000]);
         assert_eq!(most_pause(usize::MAX, 1, MOST_PAUSE), MOST_PAUSE);
-        // A throttled client never goes on at once.
+        // A throttled client always backs off.
         assert_eq!(most_pause(1, 1, MOST_PAUSE), FIRST_PAUSE);
     }
 
-    /// Asks so many endpoints, each of which has no quorum and says so after ten seconds; how often, and how it ended.
+    /// Calls endpoints that each report no quorum after ten seconds. Returns the number of attempts, the elapsed time
+    /// and the error.
     async fn asked_without_a_quorum(endpoints: usize) -> (usize, Duration, Error) {
         let endpoint = |number| Endpoint {
             address: format!("node-{number}:7400").into(),

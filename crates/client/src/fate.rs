@@ -1,4 +1,4 @@
-//! The fate of an attempt that failed: whether the call may be repeated, and the error that it ends as.
+//! Classifies failed attempts to decide whether a call may be retried and which error it returns.
 
 use std::error::Error as _;
 
@@ -9,27 +9,28 @@ use types::ErrorCode;
 use crate::connect::NoConnection;
 use crate::error::{AttemptError, Error, Refusal, Why};
 
-/// The conditions under which a call may be repeated when its outcome is not known.
+/// Whether a call may be retried when its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// The call changes nothing.
+    /// The call has no side effects.
     Read,
-    /// A write that carries a ClientRequestToken, or is of a kind that does no harm twice.
+    /// A write that has a ClientRequestToken or is inherently idempotent.
     Harmless,
-    /// A write that would be done twice.
+    /// A write that a retry would apply twice.
     Never,
 }
 
-/// The fate of an attempt that failed.
+/// The outcome of a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// The call was not done. Another endpoint, or a later attempt, may succeed.
+    /// The request was not applied. Another endpoint or a later attempt may succeed.
     NotDone,
-    /// The call was not done, because this client asks for too much.
+    /// The request was not applied, because this client exceeded its rate limit.
     Throttled,
-    /// The call may have been done. Only some of these are repeated.
+    /// The request may have been applied. It is only retried if the failure is transient (`passing`) and the call is
+    /// idempotent.
     Doubt { passing: bool },
-    /// The call was not done, and will not be.
+    /// The request was rejected, and a retry would be too.
     Refused,
 }
 
@@ -48,12 +49,13 @@ impl Fate {
         }
         match status.code() {
             Code::Unavailable | Code::Unknown => Self::Doubt { passing: true },
-            // Made here, of a connection that was lost, or there, of an answer that cannot be read.
+            // A status with a source was created locally for a lost connection. One without a source is not transient:
+            // for example, the response could not be decoded.
             Code::Cancelled | Code::Internal => Self::Doubt { passing: status.source().is_some() },
             Code::DeadlineExceeded | Code::OutOfRange | Code::Aborted | Code::DataLoss => {
                 Self::Doubt { passing: false }
             }
-            // The certificate of the connection has just ended. The next connection has the renewed one.
+            // The connection's client certificate has just expired. The next connection uses the renewed one.
             Code::Unauthenticated if from_wire_error(status).is_none() => Self::NotDone,
             _ => Self::Refused,
         }
@@ -68,7 +70,7 @@ impl Fate {
     }
 }
 
-/// The result of a call whose last attempt failed so.
+/// Converts the failure of a call's last attempt into the error that the call returns.
 pub(crate) fn ended(error: AttemptError, in_doubt: bool, fate: Fate) -> Error {
     if in_doubt {
         return Error::OutcomeUnknown(error);
@@ -84,7 +86,8 @@ pub(crate) fn ended(error: AttemptError, in_doubt: bool, fate: Fate) -> Error {
 
 /// The most informative failure among the attempts of one call.
 ///
-/// The last attempt often reaches a node that is down, while an earlier one was told why the cluster cannot serve.
+/// The last attempt often reaches a node that is down, while an earlier response explains why the cluster is
+/// unavailable.
 #[derive(Default)]
 pub(crate) struct BestFailure(Option<(AttemptError, Fate)>);
 
@@ -107,7 +110,7 @@ impl Why {
         }
     }
 
-    /// The reason in the status of an attempt that failed.
+    /// Extracts the cause from the status of a failed attempt.
     pub(crate) fn of(status: &Status) -> Self {
         if let Some(error) = from_wire_error(status) {
             return Self::Answer(Refusal::of_cluster(error));
@@ -158,7 +161,7 @@ mod tests {
         assert!(!PASSING_DOUBT.allows(Repeat::Never));
         assert!(PASSING_DOUBT.allows(Repeat::Harmless));
         assert!(!Fate::Refused.allows(Repeat::Read));
-        // The service throttles before it acts.
+        // The service throttles a request before executing it.
         assert!(Fate::Throttled.allows(Repeat::Never));
     }
 

@@ -1,8 +1,8 @@
-//! The first bytes of a connection, both ways.
+//! Exchanges the HTTP/2 connection preface before any request is sent.
 //!
-//! In TLS 1.3 a client has finished its handshake before the node has looked at its certificate. A request that follows
-//! at once may be lost with the connection, and then nobody knows whether it was done. So the preface of HTTP/2 goes out
-//! alone. Requests follow when the node has answered, which it does only if it takes the connection.
+//! In TLS 1.3, the client completes its handshake before the server has verified the client certificate. A request that
+//! is sent immediately may be lost with the connection, which leaves its outcome unknown. The client therefore sends
+//! only the HTTP/2 preface and waits for the node's first bytes, which prove that the node has accepted the connection.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -11,28 +11,29 @@ use std::task::{Context, Poll};
 use proto::prost::bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 
-/// The first bytes that a client sends (RFC 9113, section 3.4).
+/// The HTTP/2 client connection preface (RFC 9113, section 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// Bytes that are read here at most; the rest is left for HTTP/2.
+/// Maximum number of bytes that are read ahead of the HTTP/2 layer.
 const FIRST_BYTES: usize = 64;
 
-/// A stream on which the preface was sent and answered.
+/// A stream on which the preface has been sent and the server has responded.
 pub(crate) struct Greeted<S> {
     stream: S,
-    /// Bytes of the preface that HTTP/2 has yet to write. They are on their way already.
+    /// Number of preface bytes that the HTTP/2 layer has yet to write. They are discarded, because they were already
+    /// sent.
     unwritten: usize,
-    /// Bytes from the node that HTTP/2 has yet to read.
+    /// Bytes that were read ahead and that the HTTP/2 layer has yet to consume.
     unread: Bytes,
 }
 
-/// Sends the preface and waits for the first bytes of the node.
+/// Sends the preface and waits for the node's first bytes.
 ///
 /// # Errors
-/// The node's refusal, if it arrived, or the end of the connection. Nothing was asked of the node then.
+/// Fails with the node's TLS alert, if it arrived, or with an unexpected EOF. No request has been sent in either case.
 pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S) -> io::Result<Greeted<S>> {
     let sent = send(&mut stream).await;
     let mut first = [0; FIRST_BYTES];
-    // An alert can be read although the connection takes nothing any more.
+    // A TLS alert may be readable even if the write failed.
     let read = stream.read(&mut first).await?;
     sent?;
     match first.get(..read) {

@@ -1,4 +1,4 @@
-//! The hold of a cluster that was restored from a backup.
+//! Inspecting and resuming the work that is paused after a restore from a backup.
 
 use proto::cluster::v1 as pb;
 
@@ -6,61 +6,61 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::fate::Repeat;
 
-/// Work that waits until a restored cluster resumes.
+/// The rotations and deletions that are paused until a restored cluster is resumed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClusterHold {
-    /// True until the cluster resumes.
+    /// True until the cluster is resumed.
     pub held: bool,
-    /// Number of the cluster's life: 1 unless it was restored.
+    /// The cluster epoch, which is 1 unless the cluster was restored.
     pub epoch: u64,
-    /// Time when it was restored, in milliseconds since the epoch of Unix.
+    /// When the cluster was restored, in milliseconds since the Unix epoch.
     pub restored_ms: Option<u64>,
-    /// Address of a node that still serves, although the cluster was restored without it.
+    /// The address of a node from before the restore that is still serving requests.
     pub rival: Option<String>,
-    /// Deletions whose windows have ended, the first ones of each kind.
+    /// The first few overdue deletions of each kind.
     pub due: Vec<DueDeletion>,
-    /// Number of all such deletions.
+    /// The total number of overdue deletions.
     pub due_count: u64,
-    /// Number of the secrets that rotate by a schedule.
+    /// The number of secrets with a rotation schedule.
     pub rotating: u64,
 }
 
-/// A deletion whose window has ended.
+/// A scheduled deletion whose window has elapsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DueDeletion {
     /// `secret`, `key` or `account`.
     pub kind: String,
-    /// ARN of the secret, id of the key or the account.
+    /// The secret's ARN, the key ID or the account ID.
     pub name: String,
-    /// End of the window, in milliseconds since the epoch of Unix.
+    /// When the window ended, in milliseconds since the Unix epoch.
     pub due_ms: u64,
 }
 
-/// The result of a trial of current values at their databases.
+/// The result of testing current secret values against their databases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RotationTrial {
-    /// Secrets that were tried: those with a rotator that is built in.
+    /// The number of secrets tested. Only secrets with a built-in rotator are tested.
     pub tried: u64,
-    /// ARNs of the secrets whose values are not taken, with the reasons.
+    /// The ARN and failure reason of each secret whose value was not accepted.
     pub failures: Vec<(String, String)>,
 }
 
 impl Client {
-    /// The deletions and rotations that wait until the cluster resumes.
+    /// Returns the deletions and rotations that are paused until the cluster is resumed.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn cluster_hold(&self) -> Result<ClusterHold, Error> {
         self.cluster.administer(Repeat::Read, pb::DescribeHoldRequest {}).await.map(hold)
     }
 
-    /// Has the rotators of all secrets that rotate log in with the current values. Nothing is changed.
+    /// Tests whether the current values of rotating secrets can log in to their databases. Nothing is modified.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn try_rotations(&self) -> Result<RotationTrial, Error> {
         let (mut trial, mut from) = (RotationTrial::default(), 0);
         loop {
@@ -74,11 +74,12 @@ impl Client {
         }
     }
 
-    /// Has a restored cluster rotate secrets and remove what is due again. The secrets of these ARNs, at most 100, are
-    /// rotated anew at once. Doing it again is harmless.
+    /// Resumes rotations and scheduled deletions after a restore. The secrets whose ARNs are in `rotate` (at most 100)
+    /// are rotated immediately. This operation is idempotent.
     ///
     /// # Errors
-    /// [`Error`]; refused for another epoch, and while a node serves that the cluster was restored without.
+    /// Returns an [`Error`] if the request fails. It is rejected if `epoch` is not the current epoch, or while a node
+    /// from before the restore is still serving requests.
     pub async fn resume_cluster(&self, epoch: u64, rotate: Vec<String>) -> Result<ClusterHold, Error> {
         self.cluster.administer(Repeat::Harmless, pb::ResumeRequest { epoch, rotate }).await.map(hold)
     }

@@ -1,4 +1,4 @@
-//! Users, groups, roles, their policies and their access keys.
+//! IAM users, groups, roles, policies and access keys.
 //!
 //! ```no_run
 //! # async fn run() -> Result<(), Box<dyn std::error::Error>> {
@@ -20,8 +20,8 @@
 //! # }
 //! ```
 //!
-//! Requests and answers are the messages of `conclave.identity.v1`, with the members of AWS IAM: who administers
-//! identities needs all of them. Writes carry no token, so none is repeated when its outcome is unknown.
+//! Requests and responses are the messages of `conclave.identity.v1`, which expose all the fields of AWS IAM. Writes
+//! have no idempotency token, so they are not retried if their outcome is unknown.
 
 pub use proto::identity::v1::{
     AccessKeyMetadata, AddUserToGroupRequest, AddUserToGroupResponse, AttachGroupPolicyRequest,
@@ -69,159 +69,159 @@ pub use proto::prost_types::Timestamp;
 use crate::messages::services;
 
 services! {
-    /// The identities of a cluster, as one caller sees them.
+    /// Client for IAM operations.
     Identity as identity {
-        /// Makes a user.
+        /// Creates a user.
         Never create_user(CreateUserRequest) -> CreateUserResponse;
-        /// Shows a user.
+        /// Returns a user.
         Read get_user(GetUserRequest) -> GetUserResponse;
         /// Lists users.
         Read list_users(ListUsersRequest) -> ListUsersResponse;
-        /// Gives a user another name or path.
+        /// Changes a user's name or path.
         Never update_user(UpdateUserRequest) -> UpdateUserResponse;
         /// Deletes a user.
         Never delete_user(DeleteUserRequest) -> DeleteUserResponse;
-        /// Sets tags of a user.
+        /// Adds or updates a user's tags.
         Never tag_user(TagUserRequest) -> TagUserResponse;
-        /// Removes tags of a user.
+        /// Removes tags from a user.
         Never untag_user(UntagUserRequest) -> UntagUserResponse;
-        /// Lists the tags of a user.
+        /// Lists a user's tags.
         Read list_user_tags(ListUserTagsRequest) -> ListUserTagsResponse;
-        /// Makes an access key.
+        /// Creates an access key.
         Never create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse;
-        /// Lists the access keys of a user.
+        /// Lists a user's access keys.
         Read list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse;
-        /// Switches an access key on or off.
+        /// Activates or deactivates an access key.
         Never update_access_key(UpdateAccessKeyRequest) -> UpdateAccessKeyResponse;
         /// Deletes an access key.
         Never delete_access_key(DeleteAccessKeyRequest) -> DeleteAccessKeyResponse;
-        /// Shows when an access key was last used.
+        /// Returns when an access key was last used.
         Read get_access_key_last_used(GetAccessKeyLastUsedRequest) -> GetAccessKeyLastUsedResponse;
-        /// Makes a group.
+        /// Creates a group.
         Never create_group(CreateGroupRequest) -> CreateGroupResponse;
-        /// Shows a group and who is in it.
+        /// Returns a group and its members.
         Read get_group(GetGroupRequest) -> GetGroupResponse;
         /// Lists groups.
         Read list_groups(ListGroupsRequest) -> ListGroupsResponse;
-        /// Gives a group another name or path.
+        /// Changes a group's name or path.
         Never update_group(UpdateGroupRequest) -> UpdateGroupResponse;
         /// Deletes a group.
         Never delete_group(DeleteGroupRequest) -> DeleteGroupResponse;
-        /// Puts a user into a group.
+        /// Adds a user to a group.
         Never add_user_to_group(AddUserToGroupRequest) -> AddUserToGroupResponse;
-        /// Takes a user out of a group.
+        /// Removes a user from a group.
         Never remove_user_from_group(RemoveUserFromGroupRequest) -> RemoveUserFromGroupResponse;
-        /// Lists the groups that a user is in.
+        /// Lists the groups that a user belongs to.
         Read list_groups_for_user(ListGroupsForUserRequest) -> ListGroupsForUserResponse;
-        /// Makes a role.
+        /// Creates a role.
         Never create_role(CreateRoleRequest) -> CreateRoleResponse;
-        /// Shows a role.
+        /// Returns a role.
         Read get_role(GetRoleRequest) -> GetRoleResponse;
         /// Lists roles.
         Read list_roles(ListRolesRequest) -> ListRolesResponse;
-        /// Changes the description or the longest session of a role.
+        /// Changes a role's description or maximum session duration.
         Never update_role(UpdateRoleRequest) -> UpdateRoleResponse;
-        /// Describes a role anew.
+        /// Changes a role's description.
         Never update_role_description(UpdateRoleDescriptionRequest) -> UpdateRoleDescriptionResponse;
         /// Deletes a role.
         Never delete_role(DeleteRoleRequest) -> DeleteRoleResponse;
-        /// Changes who may use a role.
+        /// Replaces a role's trust policy, which controls who may assume the role.
         Never update_assume_role_policy(UpdateAssumeRolePolicyRequest) -> UpdateAssumeRolePolicyResponse;
-        /// Sets tags of a role.
+        /// Adds or updates a role's tags.
         Never tag_role(TagRoleRequest) -> TagRoleResponse;
-        /// Removes tags of a role.
+        /// Removes tags from a role.
         Never untag_role(UntagRoleRequest) -> UntagRoleResponse;
-        /// Lists the tags of a role.
+        /// Lists a role's tags.
         Read list_role_tags(ListRoleTagsRequest) -> ListRoleTagsResponse;
-        /// Gives a user an inline policy.
+        /// Adds or replaces a user's inline policy.
         Never put_user_policy(PutUserPolicyRequest) -> PutUserPolicyResponse;
-        /// Shows an inline policy of a user.
+        /// Returns a user's inline policy.
         Read get_user_policy(GetUserPolicyRequest) -> GetUserPolicyResponse;
-        /// Deletes an inline policy of a user.
+        /// Deletes a user's inline policy.
         Never delete_user_policy(DeleteUserPolicyRequest) -> DeleteUserPolicyResponse;
-        /// Lists the inline policies of a user.
+        /// Lists a user's inline policies.
         Read list_user_policies(ListUserPoliciesRequest) -> ListUserPoliciesResponse;
-        /// Gives a group an inline policy.
+        /// Adds or replaces a group's inline policy.
         Never put_group_policy(PutGroupPolicyRequest) -> PutGroupPolicyResponse;
-        /// Shows an inline policy of a group.
+        /// Returns a group's inline policy.
         Read get_group_policy(GetGroupPolicyRequest) -> GetGroupPolicyResponse;
-        /// Deletes an inline policy of a group.
+        /// Deletes a group's inline policy.
         Never delete_group_policy(DeleteGroupPolicyRequest) -> DeleteGroupPolicyResponse;
-        /// Lists the inline policies of a group.
+        /// Lists a group's inline policies.
         Read list_group_policies(ListGroupPoliciesRequest) -> ListGroupPoliciesResponse;
-        /// Gives a role an inline policy.
+        /// Adds or replaces a role's inline policy.
         Never put_role_policy(PutRolePolicyRequest) -> PutRolePolicyResponse;
-        /// Shows an inline policy of a role.
+        /// Returns a role's inline policy.
         Read get_role_policy(GetRolePolicyRequest) -> GetRolePolicyResponse;
-        /// Deletes an inline policy of a role.
+        /// Deletes a role's inline policy.
         Never delete_role_policy(DeleteRolePolicyRequest) -> DeleteRolePolicyResponse;
-        /// Lists the inline policies of a role.
+        /// Lists a role's inline policies.
         Read list_role_policies(ListRolePoliciesRequest) -> ListRolePoliciesResponse;
-        /// Makes a managed policy.
+        /// Creates a managed policy.
         Never create_policy(CreatePolicyRequest) -> CreatePolicyResponse;
-        /// Shows a managed policy.
+        /// Returns a managed policy.
         Read get_policy(GetPolicyRequest) -> GetPolicyResponse;
         /// Lists managed policies.
         Read list_policies(ListPoliciesRequest) -> ListPoliciesResponse;
         /// Deletes a managed policy.
         Never delete_policy(DeletePolicyRequest) -> DeletePolicyResponse;
-        /// Makes a version of a managed policy.
+        /// Creates a new version of a managed policy.
         Never create_policy_version(CreatePolicyVersionRequest) -> CreatePolicyVersionResponse;
-        /// Shows a version of a managed policy.
+        /// Returns a version of a managed policy.
         Read get_policy_version(GetPolicyVersionRequest) -> GetPolicyVersionResponse;
         /// Lists the versions of a managed policy.
         Read list_policy_versions(ListPolicyVersionsRequest) -> ListPolicyVersionsResponse;
         /// Deletes a version of a managed policy.
         Never delete_policy_version(DeletePolicyVersionRequest) -> DeletePolicyVersionResponse;
-        /// Puts a version of a managed policy in force.
+        /// Sets the default version of a managed policy, which is the one in effect.
         Never set_default_policy_version(SetDefaultPolicyVersionRequest) -> SetDefaultPolicyVersionResponse;
-        /// Sets tags of a managed policy.
+        /// Adds or updates a managed policy's tags.
         Never tag_policy(TagPolicyRequest) -> TagPolicyResponse;
-        /// Removes tags of a managed policy.
+        /// Removes tags from a managed policy.
         Never untag_policy(UntagPolicyRequest) -> UntagPolicyResponse;
-        /// Lists the tags of a managed policy.
+        /// Lists a managed policy's tags.
         Read list_policy_tags(ListPolicyTagsRequest) -> ListPolicyTagsResponse;
-        /// Lists the users, groups and roles that a managed policy concerns.
+        /// Lists the users, groups and roles that use a managed policy.
         Read list_entities_for_policy(ListEntitiesForPolicyRequest) -> ListEntitiesForPolicyResponse;
         /// Attaches a managed policy to a user.
         Never attach_user_policy(AttachUserPolicyRequest) -> AttachUserPolicyResponse;
-        /// Takes a managed policy from a user.
+        /// Detaches a managed policy from a user.
         Never detach_user_policy(DetachUserPolicyRequest) -> DetachUserPolicyResponse;
         /// Lists the managed policies attached to a user.
         Read list_attached_user_policies(ListAttachedUserPoliciesRequest) -> ListAttachedUserPoliciesResponse;
         /// Attaches a managed policy to a group.
         Never attach_group_policy(AttachGroupPolicyRequest) -> AttachGroupPolicyResponse;
-        /// Takes a managed policy from a group.
+        /// Detaches a managed policy from a group.
         Never detach_group_policy(DetachGroupPolicyRequest) -> DetachGroupPolicyResponse;
         /// Lists the managed policies attached to a group.
         Read list_attached_group_policies(ListAttachedGroupPoliciesRequest) -> ListAttachedGroupPoliciesResponse;
         /// Attaches a managed policy to a role.
         Never attach_role_policy(AttachRolePolicyRequest) -> AttachRolePolicyResponse;
-        /// Takes a managed policy from a role.
+        /// Detaches a managed policy from a role.
         Never detach_role_policy(DetachRolePolicyRequest) -> DetachRolePolicyResponse;
         /// Lists the managed policies attached to a role.
         Read list_attached_role_policies(ListAttachedRolePoliciesRequest) -> ListAttachedRolePoliciesResponse;
-        /// Bounds what a user may do.
+        /// Sets a user's permissions boundary.
         Never put_user_permissions_boundary(PutUserPermissionsBoundaryRequest) -> PutUserPermissionsBoundaryResponse;
-        /// Ends that for a user.
+        /// Removes a user's permissions boundary.
         Never delete_user_permissions_boundary(DeleteUserPermissionsBoundaryRequest) -> DeleteUserPermissionsBoundaryResponse;
-        /// Bounds what a role may do.
+        /// Sets a role's permissions boundary.
         Never put_role_permissions_boundary(PutRolePermissionsBoundaryRequest) -> PutRolePermissionsBoundaryResponse;
-        /// Ends that for a role.
+        /// Removes a role's permissions boundary.
         Never delete_role_permissions_boundary(DeleteRolePermissionsBoundaryRequest) -> DeleteRolePermissionsBoundaryResponse;
-        /// Lets a client certificate authenticate a user or a role.
+        /// Binds a client certificate to the user or role that it authenticates.
         Never bind_certificate(BindCertificateRequest) -> BindCertificateResponse;
-        /// Takes the binding of a client certificate away.
+        /// Removes a client certificate binding.
         Never unbind_certificate(UnbindCertificateRequest) -> UnbindCertificateResponse;
         /// Lists client certificates and the principals that they authenticate.
         Read list_certificate_bindings(ListCertificateBindingsRequest) -> ListCertificateBindingsResponse;
-        /// Tells what the cluster would decide, and why.
+        /// Returns the authorization decision that the cluster would make, and the reasons for it.
         Read explain_decision(ExplainDecisionRequest) -> ExplainDecisionResponse;
-        /// Tells what policies would decide.
+        /// Simulates authorization decisions against the given policies.
         Read simulate_custom_policy(SimulateCustomPolicyRequest) -> SimulateCustomPolicyResponse;
-        /// Simulates decisions by the policies of a user, a group or a role.
+        /// Simulates authorization decisions against the policies of a user, group or role.
         Read simulate_principal_policy(SimulatePrincipalPolicyRequest) -> SimulatePrincipalPolicyResponse;
-        /// Counts what an account has.
+        /// Returns the number of IAM resources in the account.
         Read get_account_summary(GetAccountSummaryRequest) -> GetAccountSummaryResponse;
     }
 }

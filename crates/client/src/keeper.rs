@@ -1,4 +1,4 @@
-//! The keeper of a client's cached values: one task with one watch.
+//! The background task that refreshes a client's cached values through a single watch.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,17 +15,17 @@ use crate::failover::Cluster;
 use crate::kept::Kept;
 use crate::watch::{Watch, WatchEvent, WatchSecrets};
 
-/// Values above which the ones without a handle are dropped. It is also the most that one watch can name.
+/// Cache size at which entries without a handle are evicted. Also the maximum number of secrets in one watch.
 const MOST_KEPT: usize = 1_000;
-/// Time in which more values may be added before the watch begins anew.
+/// Delay before restarting the watch, so that entries added in quick succession cause only one restart.
 const SETTLE: Duration = Duration::from_millis(50);
-/// Pause before another watch, after one was refused.
+/// Delay before retrying a rejected watch.
 const WATCH_PAUSE: Duration = Duration::from_mins(5);
 
-/// A value by its request: the secret as it was named, the version and the label.
+/// The secret ID, version ID and staging label, as requested.
 type Key = (String, Option<String>, Option<String>);
 
-/// The values that a client keeps, and the task that keeps them fresh.
+/// A client's cached values and the task that refreshes them.
 pub(crate) struct Keeper {
     shelf: Arc<Shelf>,
     task: Mutex<Option<JoinHandle<()>>>,
@@ -35,7 +35,7 @@ struct Shelf {
     cluster: Cluster,
     options: Cache,
     kept: Mutex<HashMap<Key, Arc<Kept>>>,
-    /// Tells the task of a value that has come and is not watched yet.
+    /// Notifies the task of a newly fetched value that is not watched yet.
     added: Notify,
 }
 
@@ -53,7 +53,7 @@ impl Keeper {
         &self.shelf.cluster
     }
 
-    /// The kept value of a request, which may have to be asked for.
+    /// Returns the cache entry for a request, inserting an empty one if necessary.
     pub(crate) fn keep(&self, request: pb::GetSecretValueRequest) -> Arc<Kept> {
         let key = (request.secret_id.clone(), request.version_id.clone(), request.version_stage.clone());
         let mut all = self.shelf.kept();
@@ -68,12 +68,12 @@ impl Keeper {
         kept
     }
 
-    /// Has the watch begin anew, with a value that has just come.
+    /// Restarts the watch to include a newly fetched value.
     pub(crate) fn watch_anew(&self) {
         self.shelf.added.notify_one();
     }
 
-    /// Begins the task, if it does not run. It ends with the keeper, or with the runtime that it began in.
+    /// Spawns the refresh task unless it is running. It stops when the cache is dropped or its runtime shuts down.
     pub(crate) fn attend(&self) {
         let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
         if task.as_ref().is_none_or(JoinHandle::is_finished) {
@@ -99,13 +99,13 @@ impl Shelf {
         self.kept().values().cloned().collect()
     }
 
-    /// The values of a secret.
+    /// Returns the entries for a secret.
     fn of(&self, arn: &str, name: &str) -> Vec<Arc<Kept>> {
         self.kept().values().filter(|kept| kept.is_of(arn, name)).cloned().collect()
     }
 
-    /// Watches all secrets whose values have come; `None` if there is none. One ID that no secret can have would end
-    /// the watch for all.
+    /// Watches all secrets that have been fetched successfully, or returns `None` if there are none. Other entries are
+    /// excluded, because one invalid ID would fail the whole watch.
     fn watch(&self) -> Option<Watch> {
         let had: Vec<_> = self.all().into_iter().filter(|kept| kept.changes() > 0).collect();
         let ids: HashSet<String> = had.iter().map(|kept| kept.secret_id().to_owned()).collect();
@@ -117,13 +117,13 @@ impl Shelf {
     }
 }
 
-/// The task that follows the watch, and asks for values that are due.
+/// Processes watch events and fetches entries that are due for a refresh.
 struct Attendant {
     shelf: Arc<Shelf>,
     watch: Option<Watch>,
-    /// Time of the next watch, if there is none.
+    /// When to start the next watch, if none is active.
     watch_at: Instant,
-    /// True until the watch has told all that is there.
+    /// True until the watch has sent its initial state.
     is_syncing: bool,
     asking: JoinSet<()>,
 }
@@ -185,7 +185,7 @@ impl Attendant {
                 tracing::warn!(endpoint = error.endpoint, "no node tells changes of secrets, kept values go on");
             }
             Some(Err(error)) => {
-                // The message may name a secret.
+                // Log only the code, because the message may contain a secret's name.
                 tracing::warn!(code = ?error.code(), "secrets cannot be watched, kept values are asked for each minute");
                 self.end_watch();
             }
@@ -193,7 +193,8 @@ impl Attendant {
         }
     }
 
-    /// All that can be watched has been told by now, unless the watch has gone on from an earlier place.
+    /// Handles `Synced`. Every watchable secret has been reported by now, unless the watch resumed from an earlier
+    /// position.
     fn end_telling(&mut self) {
         let is_first = std::mem::take(&mut self.is_syncing);
         for kept in self.shelf.all() {
@@ -206,7 +207,7 @@ impl Attendant {
         }
     }
 
-    /// Asks for all values: a watch that is refused may mean that they are too.
+    /// Drops the watch and refetches all values: if the watch was denied, reading them may be denied too.
     fn end_watch(&mut self) {
         self.watch = None;
         self.watch_at = Instant::now() + WATCH_PAUSE;
@@ -217,7 +218,7 @@ impl Attendant {
     }
 
     fn ask_for_due(&mut self) {
-        // Each request counts as a read of the secret, so nothing is asked for that nobody uses.
+        // Each fetch counts as a read of the secret, so evict unused entries first.
         self.shelf.kept().retain(|_, kept| Arc::strong_count(kept) > 1 || kept.may_be_wanted());
         if self.shelf.kept().is_empty() {
             self.watch = None;
@@ -230,13 +231,13 @@ impl Attendant {
         kept.postpone();
         let shelf = self.shelf.clone();
         self.asking.spawn(async move {
-            // The value remembers the answer.
+            // The entry stores the result.
             let _answer = kept.fetch(&shelf.cluster, Duration::ZERO).await;
         });
     }
 }
 
-/// The next event of a watch, for which none waits for ever.
+/// Returns the next watch event. Never completes if there is no watch.
 async fn next(watch: &mut Option<Watch>) -> Option<Result<WatchEvent, Error>> {
     match watch {
         Some(watch) => watch.next().await,

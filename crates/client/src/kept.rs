@@ -1,4 +1,4 @@
-//! One kept value: what is known of it, and when the cluster is asked for it again.
+//! A cache entry: its value, freshness and refresh schedule.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,19 +17,19 @@ use crate::watch::{SILENCE, WatchedSecret};
 
 const CURRENT: &str = "AWSCURRENT";
 const NOT_READABLE: &str = "The watch says that the value cannot be read any more.";
-/// Pause between two requests for a value that is watched. The watch tells of the right to read the current value, and
-/// not of the keys of other versions.
+/// Poll interval for a watched value. Polling is still needed, because the watch reports access to the current version
+/// but not the keys of other versions.
 const WATCHED_PAUSE: Duration = Duration::from_mins(5);
-/// Pause between two requests for a value that is not.
+/// Poll interval for an unwatched value.
 const UNWATCHED_PAUSE: Duration = Duration::from_mins(1);
-/// Pause after a request that no node has answered.
+/// Retry interval after no node responded.
 const OUTAGE_PAUSE: Duration = Duration::from_secs(5);
-/// Age at which a value that is not watched should have been confirmed.
+/// Age at which an unwatched value counts as stale.
 const UNWATCHED_AGE: Duration = Duration::from_secs(90);
-/// Time for which a value is kept fresh after its last handle is gone. A program may make a handle for each use.
+/// How long a value is refreshed after its last handle is dropped. An application may create a new handle for each use.
 const UNUSED_AGE: Duration = Duration::from_hours(1);
 
-/// The result of the last request that was answered.
+/// The last definitive result of a fetch.
 enum Value {
     Unread,
     Good(Arc<Secret>),
@@ -38,23 +38,23 @@ enum Value {
 
 struct Known {
     value: Value,
-    /// Time at which the value was last known to be the current one.
+    /// When the value was last known to be current.
     at: Instant,
-    /// Number of values that were different from the one before.
+    /// Number of times that the value has changed, including the first fetch.
     changes: u64,
-    /// True if the watch has told of another version, which has not come yet.
+    /// True if the watch has reported a version that has not been fetched yet.
     is_outdated: bool,
     is_watched: bool,
-    /// True if the present watch has told of the secret.
+    /// True if the current watch has reported this secret.
     is_told: bool,
-    /// Time of the next request.
+    /// When to fetch next.
     due: Instant,
-    /// Time at which the last handle was dropped so far.
+    /// When a handle was last dropped.
     left: Instant,
 }
 
 impl Known {
-    /// Takes the answer to a request that was sent at `began`. Returns whether the value is another one.
+    /// Stores the response to a request that was sent at `began`. Returns true if the value changed.
     fn take(&mut self, secret: Secret, began: Instant) -> bool {
         let is_same = matches!(&self.value, Value::Good(old) if old.version_id == secret.version_id);
         self.value = Value::Good(Arc::new(secret));
@@ -68,7 +68,7 @@ impl Known {
     }
 }
 
-/// A pause that is up to a fifth longer or shorter, so that many clients do not come at once.
+/// Adds up to 20% jitter in either direction, so that clients do not poll in lockstep.
 fn about(pause: Duration) -> Duration {
     let thousandths = u32::try_from(draw(401)).unwrap_or(0);
     pause * (800 + thousandths) / 1_000
@@ -80,13 +80,12 @@ struct Fetched {
     result: Result<(), Error>,
 }
 
-/// A value that is kept.
 pub(crate) struct Kept {
     request: pb::GetSecretValueRequest,
     known: watch::Sender<Known>,
-    /// Number of requests that have begun.
+    /// Number of fetches started.
     turns: AtomicU64,
-    /// The last request. Held while one is under way.
+    /// The last fetch. Locked while one is in flight.
     last: Mutex<Option<Fetched>>,
 }
 
@@ -132,28 +131,22 @@ impl Kept {
         self.known.borrow().changes
     }
 
-    /// Waits until there are other changes than so many, and returns their number.
+    /// Waits until the change count differs from `seen`, and returns it.
     pub(crate) async fn change_after(&self, seen: u64) -> u64 {
         let mut known = self.known.subscribe();
-        // It fails only without a sender, which is here.
+        // This fails only if the sender is dropped, and `self` owns it.
         known.wait_for(|known| known.changes != seen).await.map_or(seen, |known| known.changes)
     }
 
-    /// Asks the cluster for the value, at most once in `pause`. Callers that come while another one waits for its turn
-    /// share its answer.
-    ///
-    /// # Errors
-    /// [`Error`]. A refusal drops the value.
+    /// Fetches the value, at most once per `pause`. Concurrent callers that are waiting for the same fetch share its
+    /// result. A rejection drops the cached value.
     pub(crate) async fn fetch(&self, cluster: &Cluster, pause: Duration) -> Result<(), Error> {
         let asked = self.turns.load(Ordering::Relaxed);
         let last = self.last.lock().await;
         self.ask(cluster, pause, asked, last).await
     }
 
-    /// Asks the cluster for a value that cannot be served. Callers that come meanwhile are served with it too.
-    ///
-    /// # Errors
-    /// Errors of [`Self::fetch`].
+    /// Fetches the value unless it can be served from the cache. Concurrent callers share one fetch.
     pub(crate) async fn fetch_missing(&self, cluster: &Cluster, max_stale: Duration) -> Result<(), Error> {
         let asked = self.turns.load(Ordering::Relaxed);
         let last = self.last.lock().await;
@@ -163,7 +156,7 @@ impl Kept {
         self.ask(cluster, Duration::ZERO, asked, last).await
     }
 
-    /// Asks the cluster, unless another caller has done so since `asked` turns.
+    /// Fetches the value, or reuses the result of a fetch that started after the fetch count was `asked`.
     async fn ask(
         &self,
         cluster: &Cluster,
@@ -206,36 +199,36 @@ impl Kept {
         result
     }
 
-    /// Time at which the cluster has to be asked again.
+    /// Returns when the next fetch is due.
     pub(crate) fn due(&self) -> Instant {
         self.known.borrow().due
     }
 
-    /// Returns whether a value without a handle is worth keeping: it is there, and somebody had a handle lately.
+    /// Returns true if an entry without handles should be retained: it has a value and was used recently.
     pub(crate) fn may_be_wanted(&self) -> bool {
         let known = self.known.borrow();
         matches!(known.value, Value::Good(_)) && known.left.elapsed() < UNUSED_AGE
     }
 
-    /// Takes note that a handle is dropped.
+    /// Records that a handle was dropped.
     pub(crate) fn leave(&self) {
         self.change(|known| known.left = Instant::now());
     }
 
-    /// Puts the next request off. The answer to the present one says when it comes.
+    /// Postpones the next fetch. The result of the one in flight reschedules it.
     pub(crate) fn postpone(&self) {
         self.change(|known| known.ask_again_in(UNWATCHED_PAUSE));
     }
 
-    /// Returns whether an event of the watch is about the secret.
+    /// Returns true if this entry is for the secret with this ARN and name.
     pub(crate) fn is_of(&self, arn: &str, name: &str) -> bool {
         let id = self.secret_id();
-        // An ARN may be named without the seven characters at its end.
+        // A partial ARN omits the seven-character suffix.
         id == name || id == arn || arn.len().checked_sub(7).and_then(|end| arn.get(..end)) == Some(id)
     }
 
-    /// Takes a change that the watch has told. Returns whether the value has to be asked for. One that cannot be read
-    /// any more is dropped at once.
+    /// Applies a change event, and returns true if the value must be refetched. A value that is no longer readable is
+    /// dropped immediately.
     pub(crate) fn take_change(&self, changed: &WatchedSecret) -> bool {
         let label = self.request.version_stage.as_deref().unwrap_or(CURRENT);
         let mut labelled = changed.secret.version_ids_to_stages.iter();
@@ -244,7 +237,7 @@ impl Kept {
             None if label == CURRENT => Some(&changed.current_version_id),
             None => labelled.find(|(_, labels)| labels.iter().any(|other| other == label)).map(|(version, _)| version),
         };
-        // Policies may tell a request that names a version or a label from one that does not, as the watch's own.
+        // The watch's access check names no version or label, and policies may treat a request that does differently.
         let is_as_watched = self.request.version_id.is_none() && self.request.version_stage.is_none();
         let mut is_changed = true;
         self.change(|known| {
@@ -259,7 +252,7 @@ impl Kept {
         is_changed
     }
 
-    /// Takes the word of the watch that it has told every change.
+    /// Marks the value as current after the watch has confirmed that no change was missed.
     pub(crate) fn confirm(&self) {
         self.change(|known| {
             if known.is_watched && !known.is_outdated {
@@ -268,7 +261,7 @@ impl Kept {
         });
     }
 
-    /// Takes note that the watch tells nothing of the secret any more.
+    /// Records that the watch no longer covers this secret.
     pub(crate) fn unwatch(&self) {
         self.change(|known| {
             known.is_watched = false;
@@ -276,17 +269,17 @@ impl Kept {
         });
     }
 
-    /// Takes note that a watch begins to tell everything.
+    /// Records that the watch is about to send its initial state.
     pub(crate) fn begin_telling(&self) {
         self.change(|known| known.is_told = false);
     }
 
-    /// Returns whether the present watch has told of the secret.
+    /// Returns true if the current watch has reported this secret.
     pub(crate) fn is_told(&self) -> bool {
         self.known.borrow().is_told
     }
 
-    /// Changes what nobody waits for.
+    /// Modifies the state without waking waiters.
     fn change(&self, change: impl FnOnce(&mut Known)) {
         self.known.send_if_modified(|known| {
             change(known);
@@ -295,20 +288,20 @@ impl Kept {
     }
 }
 
-/// The refusal of a value until the cluster itself says why.
+/// Returns a placeholder error, which is used until a fetch returns the real one.
 fn not_readable() -> Refusal {
     let code = ErrorCode::AccessDenied;
     Refusal { code: Some(code), reason: code.aws_name().to_owned(), message: NOT_READABLE.to_owned(), request_id: None }
 }
 
-/// Returns whether a refusal says that the caller may not have the value, or that there is none. A request that was
-/// refused for other reasons is as good as unanswered.
+/// Returns true if the rejection means that access is denied or the value does not exist. Other rejections are treated
+/// like an outage.
 fn drops_value(refusal: &Refusal) -> bool {
     use ErrorCode::{InternalService, InvalidSignature, RequestTooLarge, Throttling};
     match refusal.code {
         Some(InternalService | InvalidSignature | RequestTooLarge | Throttling) => false,
         Some(_) => true,
-        // Of a newer cluster, or of something on the way to it.
+        // An unknown code with a request ID comes from a newer cluster. Without one, it comes from a proxy.
         None => refusal.request_id.is_some(),
     }
 }

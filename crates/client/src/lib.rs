@@ -1,4 +1,5 @@
-//! The Rust client for services: secrets, and keys, over gRPC with mutual TLS, from whichever node serves.
+//! The Rust client for Conclave. It accesses secrets and keys over gRPC with mutual TLS, and fails over between nodes
+//! automatically.
 //!
 //! ```no_run
 //! # async fn run() -> Result<(), Box<dyn std::error::Error>> {
@@ -9,43 +10,45 @@
 //! # }
 //! ```
 //!
-//! A caller without a certificate signs its calls with an access key: [`Builder::access_key`].
+//! A caller without a client certificate can sign requests with an access key instead. See [`Builder::access_key`].
 //!
-//! # What it does about failures
-//! A call goes to one node and moves to the next when that one cannot be reached or does not serve. What is repeated,
-//! and what never is:
+//! # Retries and failover
+//! A call goes to one node, and moves to the next if that node is unreachable or unavailable. Whether it is retried
+//! depends on the operation and the failure:
 //!
-//! | operation | the node said UNAVAILABLE, nothing was sent | connection lost, UNKNOWN | any other answer |
+//! | Operation | UNAVAILABLE, or not sent | Connection lost, or UNKNOWN | Other errors |
 //! |---|---|---|---|
-//! | reads, and what [`keys`] encrypts and decrypts | repeated | repeated | returned |
-//! | writes of a value: CreateSecret, PutSecretValue, UpdateSecret | repeated | repeated with the same
-//! ClientRequestToken, so it applies once | returned |
-//! | other writes | repeated | [`Error::OutcomeUnknown`] | returned |
+//! | Reads, and cryptographic operations in [`keys`] | retried | retried | returned |
+//! | Writes of a value: CreateSecret, PutSecretValue, UpdateSecret | retried | retried | returned |
+//! | Other writes | retried | [`Error::OutcomeUnknown`] | returned |
 //!
-//! ThrottlingException is repeated too, by all of them and always after a pause. Attempts are bounded in number and by
-//! the deadline of the call. A write that may have been applied ends as [`Error::OutcomeUnknown`] and never as a
-//! failure.
+//! A write of a value is retried with the same ClientRequestToken, so it is applied only once. Every operation also
+//! retries ThrottlingException, always after a backoff. Retries are limited in number and by the call's deadline. A
+//! write that may have been applied returns [`Error::OutcomeUnknown`], never a definite failure.
 //!
-//! Commands of administration wait on the node for a leader and for a quorum, and take up to a minute. So they end as
-//! soon as every endpoint has said what came of them.
+//! Administrative calls wait on the server for a leader and a quorum, and may take up to a minute. They stop retrying
+//! once every endpoint has reported an outcome.
 //!
 //! # Certificates
-//! Certificate, key and authorities that were given as files, as [`Client::from_env`] does, are read again before each
-//! connection. A node asks for a new connection a minute before a certificate ends, so a renewal in time costs no call.
-//! [`Why::Certificate`] names the file and its fault after a node has refused the certificate.
+//! Certificates, keys and CAs that are configured as files, as with [`Client::from_env`], are reloaded before each new
+//! connection. A node asks the client to reconnect one minute before its certificate expires, so no call fails if the
+//! certificate was renewed in time. If a node rejects the certificate, [`Why::Certificate`] names the file and the
+//! problem.
 //!
-//! # What it does with values
-//! A [`SecretValue`] is zeroed when dropped and prints its length only. What TLS and HTTP buffer is not claimed.
-//! [`Client::cached`] keeps values in memory and keeps them fresh; its rules stand at [`Cached`].
+//! # Secret values
+//! A [`SecretValue`] is zeroized on drop, and its `Debug` output shows only its length. This guarantee does not extend
+//! to TLS and HTTP buffers. [`Client::cached`] caches values in memory and refreshes them automatically; see [`Cached`]
+//! for details.
 //!
-//! # Programs that use rustls too
-//! This crate brings rustls with the provider `aws-lc-rs` and names it for its own connections. If another crate of the
-//! program brings `ring`, rustls has two to choose from, and `rustls::ClientConfig::builder()` panics until the program
-//! has chosen. Choose at the beginning of `main`: `rustls::crypto::ring::default_provider().install_default()`, or the
-//! same of `aws_lc_rs`. This crate never does it, since the choice belongs to the program.
+//! # Applications that also use rustls
+//! This crate enables the `aws-lc-rs` provider of rustls and selects it explicitly for its own connections. If another
+//! dependency enables `ring`, rustls cannot pick a default, and `rustls::ClientConfig::builder()` panics until the
+//! application installs one. Call `rustls::crypto::ring::default_provider().install_default()`, or its `aws_lc_rs`
+//! equivalent, at the start of `main`. This crate never installs a default provider, because that choice belongs to the
+//! application.
 //!
-//! The crate has its own TLS set-up (`tls.rs`) and does not use `net`, which would bring listeners and a certificate
-//! authority along.
+//! The crate has its own TLS setup, so that applications do not depend on the server's listeners and certificate
+//! authority.
 
 pub mod accounts;
 pub mod audit;

@@ -1,4 +1,4 @@
-//! One call to one node, with messages that are bytes already: it is compiled once, not for each method.
+//! Sends one pre-encoded gRPC request to one node. Operating on bytes avoids compiling this code again for each method.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,23 +14,22 @@ use tonic::{Request, Response, Status};
 
 use crate::testing::TestCluster;
 
-/// Bytes of the largest answer: a page of a thousand roles with their trust policies.
+/// Maximum response size. It fits a page of 1,000 roles with their trust policies.
 const ANSWER_BYTES: usize = 64 << 20;
 
-/// The answer to come.
 pub(crate) type Answering = Pin<Box<dyn Future<Output = Result<Response<Bytes>, Status>> + Send>>;
-/// The messages of a stream.
+/// The encoded messages of a response stream.
 pub(crate) type Messages = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 
-/// The way to one node.
+/// The transport to one node.
 #[derive(Clone)]
 pub(crate) enum Link {
     Channel(Channel),
-    /// A cluster in this process.
+    /// An in-process test cluster.
     Test(TestCluster),
 }
 
-/// Sends the message of `request` to the method at `path`.
+/// Calls the unary method at `path`.
 pub(crate) fn unary(link: Link, path: &'static str, request: Request<Bytes>) -> Answering {
     Box::pin(async move {
         match link {
@@ -39,7 +38,7 @@ pub(crate) fn unary(link: Link, path: &'static str, request: Request<Bytes>) -> 
                 grpc.unary(request, PathAndQuery::from_static(path), Encoded).await
             }
             Link::Test(cluster) => {
-                // Other callers have their turn meanwhile, as with a node.
+                // Let other tasks run, as a network round trip would.
                 yield_now().await;
                 cluster.answer(path, request).map(Response::new)
             }
@@ -47,7 +46,7 @@ pub(crate) fn unary(link: Link, path: &'static str, request: Request<Bytes>) -> 
     })
 }
 
-/// Sends the message of `request` to the method at `path`, which answers with a stream.
+/// Calls the server-streaming method at `path`.
 pub(crate) async fn streaming(link: Link, path: &'static str, request: Request<Bytes>) -> Result<Messages, Status> {
     match link {
         Link::Channel(channel) => {
@@ -66,7 +65,7 @@ async fn ready(channel: Channel) -> Result<Grpc<Channel>, Status> {
     Ok(grpc)
 }
 
-/// The codec of messages that are encoded already, or are decoded later.
+/// A codec that passes encoded messages through unchanged.
 struct Encoded;
 
 impl Codec for Encoded {
@@ -89,7 +88,7 @@ impl Encoder for Encoded {
     type Error = Status;
 
     fn encode(&mut self, message: Bytes, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        // A buffer that grows would leave parts of a value behind.
+        // Reserve up front, because a reallocation would leave parts of a secret value in freed memory.
         out.reserve(message.len());
         out.put(message);
         Ok(())

@@ -1,4 +1,4 @@
-//! Listings over all their pages.
+//! Automatic pagination.
 
 use std::fmt;
 use std::pin::Pin;
@@ -16,11 +16,11 @@ use crate::secrets::{
     ListSecretVersionIds, ListSecrets, Secret, SecretDescription, VersionDescription, description, version,
 };
 
-/// A request that is answered in pages: [`ListSecrets`], [`ListSecretVersionIds`], [`BatchGetSecretValue`], the listings
-/// of [`keys`](crate::keys), and the requests of [`identity`](crate::identity), [`sessions`](crate::sessions),
-/// [`accounts`](crate::accounts) and [`audit`](crate::audit) that have a marker.
+/// A paginated request: [`ListSecrets`], [`ListSecretVersionIds`], [`BatchGetSecretValue`], the list requests in
+/// [`keys`](crate::keys), and the requests with a pagination marker in [`identity`](crate::identity),
+/// [`sessions`](crate::sessions), [`accounts`](crate::accounts) and [`audit`](crate::audit).
 pub trait Listing: Send + 'static {
-    /// One entry of the listing.
+    /// The type of the listed entries.
     type Entry: Send + 'static;
     #[doc(hidden)]
     type Message: Method + Clone;
@@ -35,22 +35,22 @@ pub trait Listing: Send + 'static {
     fn page(answer: <Self::Message as Method>::Response) -> Paged<Self::Entry>;
 }
 
-/// The entries of a page, and the marker of the next one.
+/// The entries on a page, and the marker for the next page.
 pub(crate) type Paged<T> = Result<(Vec<T>, Option<String>), Error>;
 
-/// The entries of a listing: a stream that asks for a page when it needs one.
+/// A stream of listed entries that fetches pages on demand.
 pub struct Entries<T>(Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>);
 
 impl<T> Entries<T> {
-    /// The next entry; `None` after the last one, and after an error.
+    /// Returns the next entry, or `None` after the last entry or an error.
     pub async fn next(&mut self) -> Option<Result<T, Error>> {
         StreamExt::next(self).await
     }
 
-    /// All entries that are left.
+    /// Collects all remaining entries.
     ///
     /// # Errors
-    /// [`Error`] of the first page that cannot be had.
+    /// Returns the [`Error`] of the first page that cannot be fetched.
     pub async fn all(self) -> Result<Vec<T>, Error> {
         self.try_collect().await
     }
@@ -71,8 +71,8 @@ impl<T> fmt::Debug for Entries<T> {
 }
 
 impl Client {
-    /// Lists everything that a request finds, page by page: `client.list(ListSecrets::default())`. A change between two
-    /// pages may be seen or not.
+    /// Streams all results of a paginated request, as in `client.list(ListSecrets::default())`. Changes made between
+    /// pages may or may not be reflected.
     pub fn list<L: Listing>(&self, request: L) -> Entries<L::Entry> {
         let cluster = self.cluster.clone();
         let pages = try_unfold(Some(request.message()), move |message| {
@@ -91,8 +91,8 @@ impl Client {
     }
 }
 
-/// Declares a listing: its request, the message and the request's member with it, the message's member with the marker,
-/// and the page that an answer is.
+/// Implements `Listing`, given the request type, its protobuf message and the field that holds it, the marker field,
+/// and the conversion from a response to a page.
 macro_rules! listing {
     ($request:ty, $message:ty $(, $inner:tt)?: $marker:ident, |$answer:ident| $page:expr => $entry:ty) => {
         impl crate::listing::Listing for $request {
@@ -115,7 +115,7 @@ macro_rules! listing {
 }
 pub(crate) use listing;
 
-/// Declares listings whose entries have types of this crate.
+/// Implements `Listing` for requests whose entries are converted to this crate's types.
 macro_rules! listings {
     ($($request:ty, $message:ty: $list:ident by $convert:expr => $entry:ty, $marker:ident, $next:ident;)+) => {$(
         crate::listing::listing! {
@@ -128,14 +128,14 @@ macro_rules! listings {
 }
 pub(crate) use listings;
 
-/// Declares listings whose requests and entries are messages.
+/// Implements `Listing` for protobuf requests whose entries are returned unconverted.
 macro_rules! messages {
     ($marker:ident: $($package:ident $request:ident: $list:ident as $entry:ty;)+) => {$(
         listing! { $package::v1::$request, Self: $marker, |answer| Ok((answer.$list, answer.$marker)) => $entry }
     )+};
 }
 
-/// Declares what all requests of Secrets Manager for a page have, with the bounds of a page.
+/// Adds the `max_results` and `next_token` setters to paginated Secrets Manager requests.
 macro_rules! pages {
     ($($request:ident: $size:literal;)+) => {$(
         impl $request {
@@ -145,7 +145,7 @@ macro_rules! pages {
                 self
             }
 
-            /// The marker of the page, as the previous page gave it.
+            /// Continues from the token returned with the previous page.
             pub fn next_token(mut self, next_token: impl Into<String>) -> Self {
                 self.0.next_token = Some(next_token.into());
                 self
@@ -200,7 +200,7 @@ messages! {
     identity ListVirtualMfaDevicesRequest: virtual_mfa_devices as identity::v1::VirtualMfaDevice;
 }
 
-// The secrets of a batch come first on its page, then the ones that cannot be read.
+// Within each page, the secrets come first, followed by the errors.
 listing! {
     BatchGetSecretValue, secrets::v1::BatchGetSecretValueRequest, 0: next_token, |answer| {
         let page = batch(answer)?;

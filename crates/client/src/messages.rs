@@ -1,6 +1,6 @@
-//! Services whose methods take and answer their messages as they are.
+//! A macro for service clients that accept and return protobuf messages directly.
 
-/// Declares the services of a module, with the method of [`Client`](crate::Client) that gives access to each.
+/// Declares service clients, and the [`Client`](crate::Client) method that returns each of them.
 macro_rules! services {
     ($($(#[$service_doc:meta])* $service:ident as $function:ident {
         $($(#[$doc:meta])* $repeat:ident $rpc:ident($request:ident) -> $response:ident;)+
@@ -32,7 +32,7 @@ macro_rules! services {
                 $(#[$doc])*
                 ///
                 /// # Errors
-                /// [`Error`](crate::Error).
+                /// Returns an [`Error`](crate::Error) if the request fails.
                 pub async fn $rpc(&self, request: $request) -> Result<$response, crate::Error> {
                     self.cluster.call(crate::fate::Repeat::$repeat, request).await
                 }

@@ -1,4 +1,4 @@
-//! Single secrets from a backup.
+//! Recovery of individual secrets from backups.
 
 use proto::cluster::v1 as pb;
 
@@ -7,31 +7,32 @@ use crate::error::Error;
 use crate::fate::Repeat;
 use crate::secrets::new_token;
 
-/// A value that has come back from a backup.
+/// The result of recovering a secret value from a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RecoveredSecret {
-    /// ARN of the secret that has it now.
+    /// The ARN of the secret that received the value.
     pub arn: String,
-    /// Name of the secret.
+    /// The secret's name.
     pub name: String,
-    /// The new version.
+    /// The ID of the new version.
     pub version_id: String,
-    /// Name of the backup.
+    /// The name of the backup.
     pub backup: String,
-    /// Time when the backup was begun, in milliseconds since the epoch of Unix.
+    /// When the backup was started, in milliseconds since the Unix epoch.
     pub backup_at_ms: u64,
-    /// True if the secret has got the resource policy of the one that was recovered.
+    /// True if the original secret's resource policy was restored too.
     pub policy_restored: bool,
 }
 
 impl Client {
-    /// Gives a secret the value that it had at a time, as a new version. A secret that is gone is made anew. With a new
-    /// name, another secret gets the value. A node reads the last scheduled backup from before that time, which may
-    /// take minutes.
+    /// Recovers the value that a secret had at `at_ms`, and stores it as a new version. A deleted secret is recreated.
+    /// If `new_name` is set, the value is stored in a different secret instead.
+    ///
+    /// The node reads the last scheduled backup from before that time, which may take minutes.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn recover_secret(
         &self,
         secret_id: impl Into<String>,

@@ -1,4 +1,4 @@
-//! Replication.
+//! Replication of secrets across regions.
 
 use std::time::SystemTime;
 
@@ -9,78 +9,80 @@ use crate::error::Error;
 use crate::fate::Repeat;
 use crate::secrets::optional_time;
 
-/// Regions that a secret is to be replicated to.
+/// A request to replicate a secret to additional regions.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct ReplicateSecretToRegions(pb::ReplicateSecretToRegionsRequest);
 
 impl ReplicateSecretToRegions {
-    /// Names the secret.
+    /// Creates a request for the secret with the given name or ARN.
     pub fn new(secret_id: impl Into<String>) -> Self {
         Self(pb::ReplicateSecretToRegionsRequest { secret_id: secret_id.into(), ..Default::default() })
     }
 
-    /// One more region.
+    /// Adds a replica region.
     pub fn region(mut self, region: impl Into<String>) -> Self {
         self.0.add_replica_regions.push(pb::ReplicaRegion { region: region.into(), kms_key_id: None });
         self
     }
 
-    /// Has a secret of that name in the region give way: it is deleted at once.
+    /// Immediately deletes any secret of the same name in a replica region.
     pub const fn force_overwrite(mut self) -> Self {
         self.0.force_overwrite_replica_secret = true;
         self
     }
 }
 
-/// The regions of a secret after a change of them.
+/// A secret's replica regions after a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicatedSecret {
-    /// The primary's ARN.
+    /// The ARN of the primary secret.
     pub arn: String,
-    /// All regions that it is replicated to now.
+    /// The status of each current replica region.
     pub replication_status: Vec<ReplicationStatus>,
-    /// The log index of the write, or a later one.
+    /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
 
-/// The status of one region of a replication.
+/// The replication status in one region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicationStatus {
-    /// The region.
+    /// The replica region.
     pub region: String,
-    /// The key; `alias/aws/secretsmanager` for the default one.
+    /// The key that encrypts the replica. The default key is `alias/aws/secretsmanager`.
     pub kms_key_id: String,
     /// `InSync` or `Failed`.
     pub status: String,
-    /// The explanation of the status.
+    /// A message that explains the status.
     pub status_message: String,
-    /// The UTC day of the last GetSecretValue there.
+    /// The UTC date of the last GetSecretValue call in this region.
     pub last_accessed_date: Option<SystemTime>,
 }
 
 impl Client {
-    /// Replicates a secret to more regions. The answer tells of each whether that could be done.
+    /// Replicates a secret to additional regions. The response reports success or failure for each region.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn replicate_secret_to_regions(
         &self,
         request: ReplicateSecretToRegions,
     ) -> Result<ReplicatedSecret, Error> {
-        // A region that the secret is in stays as it is, but a forced one may be taken by another secret meanwhile.
+        // Adding an existing replica region is a no-op, but a forced retry could delete a secret that was created there
+        // in the meantime.
         let repeat = if request.0.force_overwrite_replica_secret { Repeat::Never } else { Repeat::Harmless };
         let answer = self.cluster.call(repeat, request.0).await?;
         let pb::ReplicateSecretToRegionsResponse { arn, replication_status, applied_index } = answer;
         Ok(ReplicatedSecret { arn, replication_status: statuses(replication_status), applied_index })
     }
 
-    /// Deletes replicas of a secret, by name or ARN, at once.
+    /// Immediately deletes the replicas of a secret in the given regions. `secret_id` is a name or ARN.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn remove_regions_from_replication<R: Into<String>>(
         &self,
         secret_id: impl Into<String>,
@@ -93,10 +95,12 @@ impl Client {
         Ok(ReplicatedSecret { arn, replication_status: statuses(replication_status), applied_index })
     }
 
-    /// Makes a replica, by name or ARN in its own region, a secret like every other, and answers its ARN.
+    /// Promotes a replica to a standalone secret and returns its ARN. `secret_id` is the replica's name or ARN in its
+    /// own region.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn stop_replication_to_replica(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::StopReplicationToReplicaRequest { secret_id: secret_id.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;

@@ -1,4 +1,4 @@
-//! The operations on policies of secrets.
+//! Operations on the resource policies of secrets.
 
 use proto::secrets::v1 as pb;
 
@@ -7,64 +7,65 @@ use crate::error::Error;
 use crate::fate::Repeat;
 use crate::secrets::ChangedSecret;
 
-/// A policy for a secret, in the place of the one that it has.
+/// A request to set or replace a secret's resource policy.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct PutResourcePolicy(pb::PutResourcePolicyRequest);
 
 impl PutResourcePolicy {
-    /// Names the secret and gives the policy, in JSON.
+    /// Creates a request from a secret's name or ARN and a JSON policy document.
     pub fn new(secret_id: impl Into<String>, resource_policy: impl Into<String>) -> Self {
         let (secret_id, resource_policy) = (secret_id.into(), resource_policy.into());
         Self(pb::PutResourcePolicyRequest { secret_id, resource_policy, ..Default::default() })
     }
 
-    /// A policy that opens the secret to everybody is refused.
+    /// Rejects the policy if it grants public access to the secret.
     pub const fn block_public_policy(mut self) -> Self {
         self.0.block_public_policy = true;
         self
     }
 }
 
-/// A secret's policy.
+/// A secret's resource policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ResourcePolicy {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The policy byte for byte as it was given; `None` if the secret has none.
+    /// The policy exactly as it was submitted, or `None` if the secret has none.
     pub resource_policy: Option<String>,
-    /// The log index of the state that this shows, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
-/// A fault of a policy.
+/// A problem found while validating a policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PolicyFinding {
-    /// The check that found the fault.
+    /// The name of the failed check.
     pub check_name: String,
-    /// The fault.
+    /// A description of the problem.
     pub error_message: String,
 }
 
 impl Client {
-    /// Gives a secret a policy.
+    /// Sets or replaces a secret's resource policy.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn put_resource_policy(&self, request: PutResourcePolicy) -> Result<ChangedSecret, Error> {
         let answer = self.cluster.call(Repeat::Never, request.0).await?;
         let pb::PutResourcePolicyResponse { arn, name, policy_name: _, applied_index } = answer;
         Ok(ChangedSecret { arn, name, applied_index })
     }
 
-    /// Shows the policy of a secret, by name or ARN.
+    /// Returns a secret's resource policy. `secret_id` is a name or ARN.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn get_resource_policy(&self, secret_id: impl Into<String>) -> Result<ResourcePolicy, Error> {
         let message = pb::GetResourcePolicyRequest { secret_id: secret_id.into(), policy_name: None };
         let answer = self.cluster.call(Repeat::Read, message).await?;
@@ -72,10 +73,11 @@ impl Client {
         Ok(ResourcePolicy { arn, name, resource_policy, applied_index })
     }
 
-    /// Takes the policy of a secret, by name or ARN, away; a secret without one stays as it is.
+    /// Deletes a secret's resource policy, if it has one. `secret_id` is a name or ARN.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn delete_resource_policy(&self, secret_id: impl Into<String>) -> Result<ChangedSecret, Error> {
         let message = pb::DeleteResourcePolicyRequest { secret_id: secret_id.into(), policy_name: None };
         let answer = self.cluster.call(Repeat::Never, message).await?;
@@ -83,10 +85,10 @@ impl Client {
         Ok(ChangedSecret { arn, name, applied_index })
     }
 
-    /// Says what a policy, for a certain secret or any, does and should not. It passes if there is nothing.
+    /// Validates a resource policy, optionally for a specific secret. An empty result means that the policy passed.
     ///
     /// # Errors
-    /// [`Error`], also for a text that is no policy.
+    /// Returns an [`Error`] if the request fails or the policy is malformed.
     pub async fn validate_resource_policy(
         &self,
         secret_id: Option<String>,
@@ -98,10 +100,10 @@ impl Client {
         Ok(answer.validation_errors.into_iter().map(finding).collect())
     }
 
-    /// Lists the names of a secret's policies: `default`, if it has one.
+    /// Lists a secret's policy names: `default` if it has a policy, otherwise none.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_resource_policies(&self, secret_id: impl Into<String>) -> Result<Vec<String>, Error> {
         let message = pb::ListResourcePoliciesRequest { secret_id: secret_id.into(), ..Default::default() };
         let answer = self.cluster.call(Repeat::Read, message).await?;

@@ -1,4 +1,4 @@
-//! Rotation.
+//! Configuring, starting and cancelling secret rotation.
 
 use std::time::SystemTime;
 
@@ -9,13 +9,14 @@ use crate::error::Error;
 use crate::fate::Repeat;
 use crate::secrets::{new_token, optional_time};
 
-/// The schedule and the function of a secret's rotations, and a first rotation.
+/// A request to configure a secret's rotation schedule and function, and to start a rotation.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct RotateSecret(pb::RotateSecretRequest);
 
 impl RotateSecret {
-    /// Names the secret. It is rotated as it was configured, unless something else is said.
+    /// Creates a request for the secret with the given name or ARN. Options that are not set keep their configured
+    /// values.
     pub fn new(secret_id: impl Into<String>) -> Self {
         Self(pb::RotateSecretRequest {
             secret_id: secret_id.into(),
@@ -24,100 +25,102 @@ impl RotateSecret {
         })
     }
 
-    /// The token that names the version which the rotation makes, in the place of a random one.
+    /// Sets the idempotency token, which becomes the ID of the new version. Defaults to a random one.
     pub fn client_request_token(mut self, token: impl Into<String>) -> Self {
         self.0.client_request_token = token.into();
         self
     }
 
-    /// The ARN of the function that rotates.
+    /// Sets the ARN of the rotation function.
     pub fn rotation_lambda_arn(mut self, arn: impl Into<String>) -> Self {
         self.0.rotation_lambda_arn = Some(arn.into());
         self
     }
 
-    /// Rotates when so many days have passed; not together with an expression.
+    /// Sets the number of days between rotations. Cannot be combined with a schedule expression.
     pub fn automatically_after_days(mut self, days: i64) -> Self {
         self.0.rotation_rules.get_or_insert_default().automatically_after_days = Some(days);
         self
     }
 
-    /// Rotates by `rate(...)` or `cron(...)`.
+    /// Sets the schedule as a `rate(...)` or `cron(...)` expression.
     pub fn schedule_expression(mut self, expression: impl Into<String>) -> Self {
         self.0.rotation_rules.get_or_insert_default().schedule_expression = Some(expression.into());
         self
     }
 
-    /// The length of the window in hours, as in `3h`.
+    /// Sets the length of the rotation window in hours, such as `3h`.
     pub fn duration(mut self, duration: impl Into<String>) -> Self {
         self.0.rotation_rules.get_or_insert_default().duration = Some(duration.into());
         self
     }
 
-    /// Configures, and leaves the rotation for its window.
+    /// Defers the rotation to the next window instead of starting it immediately.
     pub const fn not_immediately(mut self) -> Self {
         self.0.rotate_immediately = Some(false);
         self
     }
 }
 
-/// A secret whose rotation was configured, begun or ended.
+/// The result of configuring, starting or cancelling a rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RotatedSecret {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The version of the rotation that is under way.
+    /// The version ID of the rotation in progress.
     pub version_id: Option<String>,
-    /// The log index of the write, or a later one.
+    /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
 
-/// The rotation of a secret.
+/// A secret's rotation configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RotationDescription {
-    /// False after the rotation was cancelled.
+    /// False if rotation was cancelled.
     pub enabled: bool,
-    /// The function that rotates.
+    /// The ARN of the rotation function.
     pub lambda_arn: Option<String>,
-    /// The schedule; absent if the secret rotates only on request.
+    /// The schedule, or `None` if the secret is only rotated on demand.
     pub rules: Option<RotationRules>,
-    /// Time when a rotation last ended well.
+    /// When the last successful rotation finished.
     pub last_rotated_date: Option<SystemTime>,
-    /// The last second of the next window.
+    /// The last second of the next rotation window.
     pub next_rotation_date: Option<SystemTime>,
 }
 
-/// The schedule of a secret's rotations.
+/// A secret's rotation schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RotationRules {
-    /// As given, or computed from the expression.
+    /// The number of days between rotations, as configured or as derived from the schedule expression.
     pub automatically_after_days: Option<i64>,
-    /// As given.
+    /// The length of the rotation window, as configured.
     pub duration: Option<String>,
-    /// As given.
+    /// The `rate(...)` or `cron(...)` expression, as configured.
     pub schedule_expression: Option<String>,
 }
 
 impl Client {
-    /// Configures how a secret is rotated, and begins a rotation unless told otherwise.
+    /// Configures rotation for a secret and, by default, starts a rotation immediately.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn rotate_secret(&self, request: RotateSecret) -> Result<RotatedSecret, Error> {
         let answer = self.cluster.call(Repeat::Harmless, request.0).await?;
         let pb::RotateSecretResponse { arn, name, version_id, applied_index } = answer;
         Ok(RotatedSecret { arn, name, version_id, applied_index })
     }
 
-    /// Ends the rotations of a secret, by name or ARN. What one that is under way has left stays.
+    /// Disables rotation for a secret, identified by its name or ARN. Changes made by a rotation in progress are not
+    /// undone.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn cancel_rotate_secret(&self, secret_id: impl Into<String>) -> Result<RotatedSecret, Error> {
         let message = pb::CancelRotateSecretRequest { secret_id: secret_id.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;
@@ -126,7 +129,7 @@ impl Client {
     }
 }
 
-/// The rotation in an entry.
+/// Extracts the rotation configuration from a secret entry.
 pub(crate) fn rotation(entry: &mut pb::SecretEntry) -> Option<RotationDescription> {
     let rules = entry.rotation_rules.take().map(|rules| RotationRules {
         automatically_after_days: rules.automatically_after_days,

@@ -1,4 +1,4 @@
-//! Rotations under way, and who carries them out.
+//! Rotation progress and rotator management.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,103 +9,103 @@ use crate::error::Error;
 use crate::fate::Repeat;
 use crate::secrets::{optional_time, time};
 
-/// The progress of a secret's last rotation.
+/// A secret's rotation status, including the progress of its latest rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RotationReport {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// True if the secret rotates; absent if that was never configured.
+    /// True if rotation is enabled, or `None` if it was never configured.
     pub enabled: Option<bool>,
-    /// The function that rotates it.
+    /// The ARN of the rotation function.
     pub lambda_arn: Option<String>,
-    /// Time when a rotation last ended well.
+    /// When the last successful rotation finished.
     pub last_rotated_date: Option<SystemTime>,
-    /// The last second of the next window.
+    /// The last second of the next rotation window.
     pub next_rotation_date: Option<SystemTime>,
-    /// The version that a rotation has left with AWSPENDING, under way or not.
+    /// The version that a rotation labeled AWSPENDING, whether or not that rotation is still in progress.
     pub pending_version_id: Option<String>,
-    /// The last rotation; absent if there was none.
+    /// The latest rotation, if any.
     pub progress: Option<RotationProgress>,
 }
 
-/// A rotation, its test, or the way back from it.
+/// The progress of a rotation, rotation test or rollback.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RotationProgress {
-    /// The version that it makes.
+    /// The ID of the version that the rotation creates.
     pub version_id: String,
     /// `rotation`, `test` or `rollback`.
     pub task: String,
-    /// Time when the rotation began.
+    /// When the rotation started.
     pub began: SystemTime,
-    /// The end of the window; absent if a person has asked for the rotation.
+    /// The end of the rotation window, or `None` for an on-demand rotation.
     pub until: Option<SystemTime>,
-    /// The step that is under way, or that was last.
+    /// The current or most recent step.
     pub step: String,
-    /// Number of times that this step has failed.
+    /// The number of times that this step has failed.
     pub failures: u32,
-    /// Time of the next try.
+    /// When the next attempt is due.
     pub retry_at: Option<SystemTime>,
-    /// The steps that are done.
+    /// The completed steps.
     pub done: Vec<RotationStep>,
-    /// The last try that came to nothing.
+    /// The most recent failed attempt.
     pub last_failure: Option<RotationFailure>,
-    /// Time and kind of the end: `succeeded`, `failed`, `cancelled`, `superseded` or `rolled back`.
+    /// When the rotation finished, and its result: `succeeded`, `failed`, `cancelled`, `superseded` or `rolled back`.
     pub ended: Option<(SystemTime, String)>,
 }
 
-/// A step that is done.
+/// A completed rotation step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationStep {
-    /// The name.
+    /// The name of the step.
     pub step: String,
-    /// Time of the step.
+    /// When the step was completed.
     pub at: SystemTime,
 }
 
-/// A try that came to nothing.
+/// A failed attempt at a rotation step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationFailure {
-    /// The step.
+    /// The name of the step.
     pub step: String,
-    /// Time of the failure.
+    /// When the attempt failed.
     pub at: SystemTime,
-    /// The reason.
+    /// The error message.
     pub reason: String,
 }
 
-/// The kind of a rotator.
+/// The type of a rotator, with its type-specific settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RotatorKind {
-    /// Conclave itself. It connects to nothing that is not named here.
+    /// A rotator built into Conclave. It only connects to the hosts and networks allowed here.
     BuiltIn {
         /// `postgres`, `mysql` or `mongodb`.
         database: String,
-        /// Hosts that it may connect to.
+        /// The hosts that it may connect to.
         allow_hosts: Vec<String>,
-        /// The same by address, in CIDR notation.
+        /// The networks that it may connect to, in CIDR notation.
         allow_cidrs: Vec<String>,
-        /// Patterns of the users that it may change.
+        /// Patterns for the database users that it may modify.
         allow_users: Vec<String>,
-        /// ARNs of the secrets that it may change others with.
+        /// The ARNs of the master secrets that it may use to rotate other secrets.
         master_secrets: Vec<String>,
     },
-    /// A server that takes the calls of AWS Lambda.
+    /// A server that implements the AWS Lambda invocation API.
     Lambda {
-        /// The address.
+        /// The server's URL.
         url: String,
     },
-    /// A service that speaks `conclave.rotator.v1`.
+    /// A gRPC service that implements `conclave.rotator.v1`.
     Grpc {
-        /// The address.
+        /// The service's URL.
         url: String,
     },
 }
 
-/// A new rotator.
+/// A request to register a rotator.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct CreateRotator {
@@ -114,7 +114,7 @@ pub struct CreateRotator {
 }
 
 impl CreateRotator {
-    /// Says who rotates, under a name as of a Lambda function.
+    /// Creates a request. `name` follows the rules for Lambda function names.
     pub fn new(name: impl Into<String>, kind: RotatorKind) -> Self {
         use pb::rotator::Kind;
         let kind = match kind {
@@ -128,65 +128,65 @@ impl CreateRotator {
         Self { rotator, account_id: None }
     }
 
-    /// Has it rotate secrets of a tenant's account.
+    /// Registers the rotator for the secrets of a tenant account.
     pub fn account_id(mut self, account_id: impl Into<String>) -> Self {
         self.account_id = Some(account_id.into());
         self
     }
 
-    /// Trusts these authorities, PEM, and no others.
+    /// Sets the PEM-encoded CAs that the rotator trusts. No other CAs are trusted.
     pub fn ca(mut self, pem: impl Into<String>) -> Self {
         self.rotator.ca = Some(pem.into());
         self
     }
 
-    /// Has a built-in rotator protect its connections at least so much: `disable`, `prefer`, `require`, `verify-ca` or
+    /// Sets the minimum TLS mode for a built-in rotator's connections: `disable`, `prefer`, `require`, `verify-ca` or
     /// `verify-full`.
     pub fn tls_mode(mut self, mode: impl Into<String>) -> Self {
         self.rotator.tls_mode = Some(mode.into());
         self
     }
 
-    /// Gives each step so much time.
+    /// Sets the timeout for each step.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.rotator.timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
         self
     }
 
-    /// Has it carry out so many steps at once.
+    /// Sets the maximum number of concurrent steps.
     pub const fn at_once(mut self, steps: u32) -> Self {
         self.rotator.at_once = steps;
         self
     }
 }
 
-/// A rotator that was registered.
+/// A registered rotator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RotatorDescription {
-    /// The name.
+    /// The rotator's name.
     pub name: String,
-    /// The ARN that RotationLambdaARN takes.
+    /// The ARN to pass as RotationLambdaARN.
     pub arn: String,
-    /// The kind; absent if the node has no rotator of that kind.
+    /// The rotator's type, or `None` if the node does not support it.
     pub kind: Option<RotatorKind>,
-    /// The authorities that it trusts, PEM.
+    /// The PEM-encoded CAs that the rotator trusts.
     pub ca: Option<String>,
-    /// The least protection of the rotator's connections, if one was set.
+    /// The minimum TLS mode, if one was set.
     pub tls_mode: Option<String>,
-    /// Longest time of a step.
+    /// The timeout for each step.
     pub timeout: Duration,
-    /// Number of steps at once.
+    /// The maximum number of concurrent steps.
     pub at_once: u32,
-    /// Time when the rotator was registered.
+    /// When the rotator was registered.
     pub created: SystemTime,
 }
 
 impl Client {
-    /// The progress of a secret's last rotation. The secret is named by name or ARN.
+    /// Returns the progress of a secret's latest rotation. `secret_id` is a name or ARN.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn describe_rotation(&self, secret_id: impl Into<String>) -> Result<RotationReport, Error> {
         let message = pb::DescribeRotationRequest { secret_id: secret_id.into() };
         let answer = self.cluster.call(Repeat::Read, message).await?;
@@ -202,61 +202,65 @@ impl Client {
         })
     }
 
-    /// Has a rotation that waits for its next try, or has failed, go on at once. Answers the version that it makes.
+    /// Immediately retries a rotation that has failed or is waiting for its next attempt. Returns the ID of the version
+    /// that it creates.
     ///
     /// # Errors
-    /// [`Error`]; refused when there is none.
+    /// Returns an [`Error`] if the request fails. It is rejected if there is no such rotation.
     pub async fn retry_rotation(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RetryRotationRequest { secret_id: secret_id.into() };
         let answer = self.cluster.call(Repeat::Harmless, message).await?;
         Ok(answer.version_id)
     }
 
-    /// Puts AWSCURRENT back in force and gives up what an unfinished rotation has made, the version that is answered.
+    /// Rolls back an unfinished rotation: reinstates the AWSCURRENT value and abandons the pending version. Returns the
+    /// ID of the abandoned version.
     ///
     /// # Errors
-    /// [`Error`]; refused when there is none, and when the rotator cannot do that. It is not repeated when its outcome
-    /// is unknown.
+    /// Returns an [`Error`] if the request fails. It is rejected if there is no unfinished rotation or the rotator does
+    /// not support rollback, and is not retried if its outcome is unknown.
     pub async fn roll_back_rotation(&self, secret_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RollBackRotationRequest { secret_id: secret_id.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;
         Ok(answer.version_id)
     }
 
-    /// Registers a rotator, and answers the ARN that RotationLambdaARN takes. Doing it again is harmless.
+    /// Registers a rotator and returns the ARN to pass as RotationLambdaARN. This operation is idempotent.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn create_rotator(&self, request: CreateRotator) -> Result<String, Error> {
         let message = pb::CreateRotatorRequest { rotator: Some(request.rotator), account_id: request.account_id };
         let answer = self.cluster.administer(Repeat::Harmless, message).await?;
         Ok(answer.arn)
     }
 
-    /// The rotators of the region, for secrets of an account: the caller's where none is named.
+    /// Lists an account's rotators in the region. `account_id` defaults to the caller's account.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn rotators(&self, account_id: Option<&str>) -> Result<Vec<RotatorDescription>, Error> {
         let message = pb::ListRotatorsRequest { account_id: account_id.map(str::to_owned) };
         let answer = self.cluster.administer(Repeat::Read, message).await?;
         answer.rotators.into_iter().map(described).collect()
     }
 
-    /// Has a rotator try the current value of a secret. Nothing is changed. Answers why it has failed, if it has.
+    /// Tests a secret's current value with a rotator, without modifying anything. Returns the failure reason, or `None`
+    /// if the test passed.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn test_rotator(&self, name: &str, secret_id: &str) -> Result<Option<String>, Error> {
         let message = pb::TestRotatorRequest { name: name.to_owned(), secret_id: secret_id.to_owned() };
         let answer = self.cluster.administer(Repeat::Read, message).await?;
         Ok(answer.failure)
     }
 
-    /// Takes a rotator off the list of an account: the caller's where none is named.
+    /// Deletes a rotator. `account_id` defaults to the caller's account.
     ///
     /// # Errors
-    /// [`Error`]; refused when there is none of that name. It is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It is rejected if the rotator does not exist, and is not retried if
+    /// its outcome is unknown.
     pub async fn delete_rotator(&self, name: &str, account_id: Option<&str>) -> Result<(), Error> {
         let message = pb::DeleteRotatorRequest { name: name.to_owned(), account_id: account_id.map(str::to_owned) };
         self.cluster.administer(Repeat::Never, message).await?;

@@ -1,7 +1,7 @@
-//! The operations on secrets, their requests and their answers.
+//! Secrets Manager operations, with their request and response types.
 //!
-//! An operation without options takes the name or ARN of a secret. An operation with options takes a struct, which a
-//! name turns into.
+//! An operation without options takes a secret's name or ARN. An operation with options takes a request struct, which
+//! can often be converted from a name.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -17,24 +17,24 @@ use crate::replication::{ReplicationStatus, statuses};
 use crate::rotation::{RotationDescription, rotation};
 use crate::value::SecretValue;
 
-/// The value to read: of a secret by name or ARN, and of its AWSCURRENT version unless another is named.
+/// A request to read a secret value. It reads the AWSCURRENT version unless another is selected.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct GetSecretValue(pub(crate) pb::GetSecretValueRequest);
 
 impl GetSecretValue {
-    /// Names the secret.
+    /// Creates a request for the secret with the given name or ARN.
     pub fn new(secret_id: impl Into<String>) -> Self {
         Self(pb::GetSecretValueRequest { secret_id: secret_id.into(), ..Default::default() })
     }
 
-    /// Names a version by its id.
+    /// Selects a version by ID.
     pub fn version_id(mut self, version_id: impl Into<String>) -> Self {
         self.0.version_id = Some(version_id.into());
         self
     }
 
-    /// Names a version by a staging label.
+    /// Selects a version by staging label.
     pub fn version_stage(mut self, version_stage: impl Into<String>) -> Self {
         self.0.version_stage = Some(version_stage.into());
         self
@@ -47,27 +47,27 @@ impl<T: Into<String>> From<T> for GetSecretValue {
     }
 }
 
-/// A secret's value, and which version it is of.
+/// A secret value and its version metadata.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Secret {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The version.
+    /// The version ID.
     pub version_id: String,
-    /// The version's labels.
+    /// The version's staging labels.
     pub version_stages: Vec<String>,
-    /// Time when the version was created.
+    /// When the version was created.
     pub created_date: SystemTime,
-    /// The value.
+    /// The secret value.
     pub value: SecretValue,
-    /// The log index of the state that this shows, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
-/// A secret to be made.
+/// A request to create a secret.
 #[derive(Debug)]
 #[must_use]
 pub struct CreateSecret {
@@ -75,7 +75,7 @@ pub struct CreateSecret {
 }
 
 impl CreateSecret {
-    /// Names the secret. It is made without a value unless one is given.
+    /// Creates a request for a secret with the given name. The secret has no value unless one is set.
     pub fn new(name: impl Into<String>) -> Self {
         let mut message = pb::CreateSecretRequest::default();
         message.name = name.into();
@@ -83,77 +83,77 @@ impl CreateSecret {
         Self { message }
     }
 
-    /// The first value.
+    /// Sets the initial value.
     pub fn value(mut self, value: SecretValue) -> Self {
         (self.message.secret_string, self.message.secret_binary) = value.into_members();
         self
     }
 
-    /// The first value, a SecretString.
+    /// Sets the initial value as a SecretString.
     pub fn secret_string(self, text: impl Into<String>) -> Self {
         self.value(SecretValue::string(text))
     }
 
-    /// The first value, a SecretBinary.
+    /// Sets the initial value as a SecretBinary.
     pub fn secret_binary(self, bytes: impl Into<Vec<u8>>) -> Self {
         self.value(SecretValue::binary(bytes))
     }
 
-    /// The description.
+    /// Sets the secret's description.
     pub fn description(mut self, description: impl Into<String>) -> Self {
         self.message.description = Some(description.into());
         self
     }
 
-    /// The key that encrypts it.
+    /// Sets the KMS key that encrypts the secret.
     pub fn kms_key_id(mut self, kms_key_id: impl Into<String>) -> Self {
         self.message.kms_key_id = Some(kms_key_id.into());
         self
     }
 
-    /// One more tag.
+    /// Adds a tag.
     pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.message.tags.push(pb::Tag { key: key.into(), value: value.into() });
         self
     }
 
-    /// One more region of the cluster that it is in too.
+    /// Adds one of the cluster's regions as a replica region.
     pub fn replica_region(mut self, region: impl Into<String>) -> Self {
         self.message.add_replica_regions.push(pb::ReplicaRegion { region: region.into(), kms_key_id: None });
         self
     }
 
-    /// Has a secret of that name in such a region give way: it is deleted at once.
+    /// Immediately deletes any secret of the same name in a replica region.
     pub fn force_overwrite_replica(mut self) -> Self {
         self.message.force_overwrite_replica_secret = true;
         self
     }
 
-    /// The token that makes a repetition harmless, 32 to 64 characters; it becomes the id of the first version. One is
-    /// drawn if it is left out. A caller that repeats calls by itself gives its own.
+    /// Sets the idempotency token (32 to 64 characters), which becomes the ID of the first version. Defaults to a
+    /// random one. Set it if the application retries calls itself.
     pub fn client_request_token(mut self, token: impl Into<String>) -> Self {
         self.message.client_request_token = token.into();
         self
     }
 }
 
-/// A secret that was made.
+/// A newly created secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CreatedSecret {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The first version, if a value was given.
+    /// The ID of the first version, if a value was provided.
     pub version_id: Option<String>,
-    /// The regions that it is replicated to.
+    /// The status of each replica region.
     pub replication_status: Vec<ReplicationStatus>,
-    /// The log index of the write, or a later one.
+    /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
 
-/// A new value for a secret.
+/// A request to store a new secret value.
 #[derive(Debug)]
 #[must_use]
 pub struct PutSecretValue {
@@ -161,8 +161,8 @@ pub struct PutSecretValue {
 }
 
 impl PutSecretValue {
-    /// Names the secret and gives the value: `PutSecretValue::new("prod/db", "hunter2".into())`. It becomes AWSCURRENT
-    /// unless labels are given.
+    /// Creates a request, as in `PutSecretValue::new("prod/db", "hunter2".into())`. The new version becomes AWSCURRENT
+    /// unless staging labels are set.
     pub fn new(secret_id: impl Into<String>, value: SecretValue) -> Self {
         let mut message = pb::PutSecretValueRequest::default();
         message.secret_id = secret_id.into();
@@ -171,19 +171,20 @@ impl PutSecretValue {
         Self { message }
     }
 
-    /// One more staging label of the new version.
+    /// Adds a staging label to the new version.
     pub fn version_stage(mut self, label: impl Into<String>) -> Self {
         self.message.version_stages.get_or_insert_default().stages.push(label.into());
         self
     }
 
-    /// As of [`CreateSecret::client_request_token`]; it becomes the id of the version.
+    /// Sets the idempotency token, which becomes the version ID. See [`CreateSecret::client_request_token`].
     pub fn client_request_token(mut self, token: impl Into<String>) -> Self {
         self.message.client_request_token = token.into();
         self
     }
 
-    /// The version that must be AWSCURRENT. If another one is, the answer is PreconditionNotMet and nothing changes.
+    /// Makes the write conditional on this version being AWSCURRENT. Otherwise it fails with PreconditionNotMet and
+    /// changes nothing.
     pub fn expected_current_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.message.expected_current_version_id = Some(version_id.into());
         self
@@ -196,109 +197,110 @@ impl PutSecretValue {
 pub struct SecretVersion {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The version.
+    /// The version ID.
     pub version_id: String,
-    /// The labels.
+    /// The version's staging labels.
     pub version_stages: Vec<String>,
-    /// The log index of the write, or a later one.
+    /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
 
-/// The metadata of a secret.
+/// A secret's metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SecretDescription {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The description.
+    /// The secret's description.
     pub description: Option<String>,
-    /// The key that encrypts the secret, unless it is the default one.
+    /// The KMS key that encrypts the secret, or `None` for the default key.
     pub kms_key_id: Option<String>,
-    /// `None` if it was never tagged, empty after all tags were removed.
+    /// The secret's tags. `None` if it was never tagged, and empty if all tags were removed.
     pub tags: Option<Vec<(String, String)>>,
-    /// Time of creation.
+    /// When the secret was created.
     pub created_date: SystemTime,
-    /// Time of the last change of any kind.
+    /// When the secret was last modified in any way.
     pub last_changed_date: SystemTime,
-    /// The UTC day of the last GetSecretValue.
+    /// The UTC date of the last GetSecretValue call.
     pub last_accessed_date: Option<SystemTime>,
-    /// Time when the deletion was asked for, while it is scheduled.
+    /// When deletion was requested, if the secret is scheduled for deletion.
     pub deleted_date: Option<SystemTime>,
-    /// The region of the primary, of a secret that is replicated and of a replica.
+    /// The primary region, if the secret is replicated or is a replica.
     pub primary_region: Option<String>,
-    /// The regions that it is replicated to; not in listings.
+    /// The status of each replica region. Not included in listings.
     pub replication_status: Vec<ReplicationStatus>,
-    /// The rotation, once it was ever configured.
+    /// The rotation configuration, if rotation was ever configured.
     pub rotation: Option<RotationDescription>,
-    /// The versions that have a label, by id.
+    /// The staging labels of each labeled version, by version ID.
     pub version_ids_to_stages: BTreeMap<String, Vec<String>>,
 }
 
-/// The secrets to list, and their order.
+/// A request to list secrets.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct ListSecrets(pub(crate) pb::ListSecretsRequest);
 
 impl ListSecrets {
-    /// One more filter, which any of its values satisfies; `name` compares prefixes. All filters must match.
+    /// Adds a filter, which matches if any of its values does. A secret must match all filters. The `name` filter
+    /// matches prefixes.
     pub fn filter<V: Into<String>>(mut self, key: impl Into<String>, values: impl IntoIterator<Item = V>) -> Self {
         self.0.filters.push(filter(key, values));
         self
     }
 
-    /// `created-date`, `last-accessed-date`, `last-changed-date` or `name`.
+    /// Sets the sort key: `created-date`, `last-accessed-date`, `last-changed-date` or `name`.
     pub fn sort_by(mut self, sort_by: impl Into<String>) -> Self {
         self.0.sort_by = Some(sort_by.into());
         self
     }
 
-    /// `asc` or `desc`.
+    /// Sets the sort order: `asc` or `desc`.
     pub fn sort_order(mut self, sort_order: impl Into<String>) -> Self {
         self.0.sort_order = Some(sort_order.into());
         self
     }
 
-    /// Secrets in their deletion window too.
+    /// Includes secrets that are scheduled for deletion.
     pub const fn include_planned_deletion(mut self) -> Self {
         self.0.include_planned_deletion = true;
         self
     }
 }
 
-/// A page of a listing.
+/// One page of secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SecretPage {
-    /// The secrets; there may be none although there is a next page.
+    /// The secrets on this page. It may be empty even if more pages follow.
     pub secrets: Vec<SecretDescription>,
-    /// The marker of the next page; `None` on the last page.
+    /// The token for the next page, or `None` on the last page.
     pub next_token: Option<String>,
-    /// The log index of the state that this shows, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
-/// A secret to be deleted: at the end of a window of 30 days, unless another is given.
+/// A request to delete a secret. The default recovery window is 30 days.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct DeleteSecret(pb::DeleteSecretRequest);
 
 impl DeleteSecret {
-    /// Names the secret.
+    /// Creates a request for the secret with the given name or ARN.
     pub fn new(secret_id: impl Into<String>) -> Self {
         Self(pb::DeleteSecretRequest { secret_id: secret_id.into(), ..Default::default() })
     }
 
-    /// 7 to 30 days.
+    /// Sets the recovery window, from 7 to 30 days.
     pub const fn recovery_window_in_days(mut self, days: i64) -> Self {
         self.0.recovery_window_in_days = Some(days);
         self
     }
 
-    /// At once, with no way back.
+    /// Deletes the secret immediately, without a recovery window.
     pub const fn force_without_recovery(mut self) -> Self {
         self.0.force_delete_without_recovery = Some(true);
         self
@@ -311,21 +313,21 @@ impl<T: Into<String>> From<T> for DeleteSecret {
     }
 }
 
-/// A secret that was deleted, or will be.
+/// A secret that was deleted or scheduled for deletion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DeletedSecret {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The end of the window; now for a forced delete.
+    /// The end of the recovery window, or the current time for a forced deletion.
     pub deletion_date: SystemTime,
-    /// The log index of the write, or a later one.
+    /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
 
-/// Changes of a secret: of its metadata, its value, or both at once.
+/// A request to update a secret's metadata, its value, or both.
 #[derive(Debug)]
 #[must_use]
 pub struct UpdateSecret {
@@ -333,7 +335,7 @@ pub struct UpdateSecret {
 }
 
 impl UpdateSecret {
-    /// Names the secret. What is not given stays as it is.
+    /// Creates a request for the secret with the given name or ARN. Fields that are not set remain unchanged.
     pub fn new(secret_id: impl Into<String>) -> Self {
         let mut message = pb::UpdateSecretRequest::default();
         message.secret_id = secret_id.into();
@@ -341,37 +343,39 @@ impl UpdateSecret {
         Self { message }
     }
 
-    /// The description; empty to remove it.
+    /// Sets the description. An empty string removes it.
     pub fn description(mut self, description: impl Into<String>) -> Self {
         self.message.description = Some(description.into());
         self
     }
 
-    /// The key that encrypts it; empty for the default key.
+    /// Sets the KMS key that encrypts the secret. An empty string selects the default key.
     pub fn kms_key_id(mut self, kms_key_id: impl Into<String>) -> Self {
         self.message.kms_key_id = Some(kms_key_id.into());
         self
     }
 
-    /// A new value, which becomes AWSCURRENT.
+    /// Sets a new value, which becomes AWSCURRENT.
     pub fn value(mut self, value: SecretValue) -> Self {
         (self.message.secret_string, self.message.secret_binary) = value.into_members();
         self
     }
 
-    /// As of [`CreateSecret::client_request_token`]; it becomes the id of the version if a value is given.
+    /// Sets the idempotency token, which becomes the version ID if a value is set. See
+    /// [`CreateSecret::client_request_token`].
     pub fn client_request_token(mut self, token: impl Into<String>) -> Self {
         self.message.client_request_token = token.into();
         self
     }
 
-    /// The token tells a repetition by the version that it made.
+    /// The server detects a retry by the version that the token created, so only an update with a value is idempotent.
     const fn repeat(&self) -> Repeat {
         let has_value = self.message.secret_string.is_some() || self.message.secret_binary.is_some();
         if has_value { Repeat::Harmless } else { Repeat::Never }
     }
 
-    /// The version that must be AWSCURRENT. If another one is, the answer is PreconditionNotMet and nothing changes.
+    /// Makes the write conditional on this version being AWSCURRENT. Otherwise it fails with PreconditionNotMet and
+    /// changes nothing.
     pub fn expected_current_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.message.expected_current_version_id = Some(version_id.into());
         self
@@ -384,63 +388,64 @@ impl UpdateSecret {
 pub struct UpdatedSecret {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The version that has the value, if one was given.
+    /// The ID of the new version, if a value was provided.
     pub version_id: Option<String>,
-    /// The log index of the write, or a later one.
+    /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
 
-/// The move of a staging label between versions.
+/// A request to move a staging label between versions.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct UpdateSecretVersionStage(pb::UpdateSecretVersionStageRequest);
 
 impl UpdateSecretVersionStage {
-    /// Names the secret and the label.
+    /// Creates a request for the given secret and staging label.
     pub fn new(secret_id: impl Into<String>, version_stage: impl Into<String>) -> Self {
         let (secret_id, version_stage) = (secret_id.into(), version_stage.into());
         Self(pb::UpdateSecretVersionStageRequest { secret_id, version_stage, ..Default::default() })
     }
 
-    /// The version that has the label. It must be named, unless none has it.
+    /// Sets the version that currently has the label. Required if any version has it.
     pub fn remove_from_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.0.remove_from_version_id = Some(version_id.into());
         self
     }
 
-    /// The version that gets it; without one the label is taken away, which AWSCURRENT cannot be.
+    /// Sets the version that receives the label. If it is not set, the label is removed, which is not allowed for
+    /// AWSCURRENT.
     pub fn move_to_version_id(mut self, version_id: impl Into<String>) -> Self {
         self.0.move_to_version_id = Some(version_id.into());
         self
     }
 }
 
-/// The secret that a write has changed.
+/// The secret that a write modified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChangedSecret {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The log index of the write, or a later one.
+    /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
 
-/// The versions of a secret to list.
+/// A request to list a secret's versions.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct ListSecretVersionIds(pub(crate) pb::ListSecretVersionIdsRequest);
 
 impl ListSecretVersionIds {
-    /// Names the secret.
+    /// Creates a request for the secret with the given name or ARN.
     pub fn new(secret_id: impl Into<String>) -> Self {
         Self(pb::ListSecretVersionIdsRequest { secret_id: secret_id.into(), ..Default::default() })
     }
 
-    /// Versions without a label too.
+    /// Includes versions without a staging label.
     pub const fn include_deprecated(mut self) -> Self {
         self.0.include_deprecated = true;
         self
@@ -453,87 +458,88 @@ impl<T: Into<String>> From<T> for ListSecretVersionIds {
     }
 }
 
-/// A page of a secret's versions, in the order of their creation.
+/// One page of a secret's versions, in creation order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct VersionPage {
     /// The secret's ARN.
     pub arn: String,
-    /// The name.
+    /// The secret's name.
     pub name: String,
-    /// The versions.
+    /// The versions on this page.
     pub versions: Vec<VersionDescription>,
-    /// The marker of the next page; `None` on the last page.
+    /// The token for the next page, or `None` on the last page.
     pub next_token: Option<String>,
-    /// The log index of the state that this shows, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
-/// The metadata of a version.
+/// A secret version's metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct VersionDescription {
-    /// The version.
+    /// The version ID.
     pub version_id: String,
-    /// The labels; a version without one is deprecated.
+    /// The version's staging labels. A version without any is deprecated.
     pub version_stages: Vec<String>,
-    /// Time of creation.
+    /// When the version was created.
     pub created_date: SystemTime,
-    /// The UTC day of the last GetSecretValue of it.
+    /// The UTC date of the last GetSecretValue call for this version.
     pub last_accessed_date: Option<SystemTime>,
-    /// The keys that encrypt it; `DefaultEncryptionKey` for the default one.
+    /// The KMS keys that encrypt the version. The default key appears as `DefaultEncryptionKey`.
     pub kms_key_ids: Vec<String>,
 }
 
-/// The form of a new password. The default is 32 characters, with small letters, capitals, digits and punctuation.
+/// A request to generate a password. The default is 32 characters, with lowercase and uppercase letters, digits and
+/// punctuation.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct GetRandomPassword(pb::GetRandomPasswordRequest);
 
 impl GetRandomPassword {
-    /// Characters, 1 to 4096.
+    /// Sets the length, from 1 to 4096 characters.
     pub const fn password_length(mut self, length: i64) -> Self {
         self.0.password_length = Some(length);
         self
     }
 
-    /// Characters that it must not have.
+    /// Excludes the given characters.
     pub fn exclude_characters(mut self, characters: impl Into<String>) -> Self {
         self.0.exclude_characters = Some(characters.into());
         self
     }
 
-    /// No digits.
+    /// Excludes digits.
     pub const fn exclude_numbers(mut self) -> Self {
         self.0.exclude_numbers = true;
         self
     }
 
-    /// No punctuation.
+    /// Excludes punctuation.
     pub const fn exclude_punctuation(mut self) -> Self {
         self.0.exclude_punctuation = true;
         self
     }
 
-    /// No capitals.
+    /// Excludes uppercase letters.
     pub const fn exclude_uppercase(mut self) -> Self {
         self.0.exclude_uppercase = true;
         self
     }
 
-    /// No small letters.
+    /// Excludes lowercase letters.
     pub const fn exclude_lowercase(mut self) -> Self {
         self.0.exclude_lowercase = true;
         self
     }
 
-    /// Spaces too.
+    /// Allows the space character.
     pub const fn include_space(mut self) -> Self {
         self.0.include_space = true;
         self
     }
 
-    /// Demands a character of each allowed type, which is also the default.
+    /// Sets whether the password must contain each allowed character type. Defaults to true.
     pub const fn require_each_included_type(mut self, required: bool) -> Self {
         self.0.require_each_included_type = Some(required);
         self
@@ -541,19 +547,20 @@ impl GetRandomPassword {
 }
 
 impl Client {
-    /// Reads a value: `client.get_secret_value("name")`, or of a certain version with [`GetSecretValue`].
+    /// Returns a secret's value, as in `client.get_secret_value("name")`. Pass a [`GetSecretValue`] to select a
+    /// version.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn get_secret_value(&self, request: impl Into<GetSecretValue>) -> Result<Secret, Error> {
         let answer = self.cluster.call(Repeat::Read, request.into().0).await?;
         secret(answer)
     }
 
-    /// Makes a secret.
+    /// Creates a secret.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn create_secret(&self, request: CreateSecret) -> Result<CreatedSecret, Error> {
         let answer = self.cluster.call(Repeat::Harmless, request.message).await?;
         let pb::CreateSecretResponse { arn, name, version_id, replication_status, applied_index } = answer;
@@ -561,71 +568,74 @@ impl Client {
         Ok(CreatedSecret { arn, name, version_id, replication_status, applied_index })
     }
 
-    /// Gives a secret a new value.
+    /// Stores a value as a new version of a secret.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn put_secret_value(&self, request: PutSecretValue) -> Result<SecretVersion, Error> {
         let answer = self.cluster.call(Repeat::Harmless, request.message).await?;
         let pb::PutSecretValueResponse { arn, name, version_id, version_stages, applied_index } = answer;
         Ok(SecretVersion { arn, name, version_id, version_stages, applied_index })
     }
 
-    /// Describes a secret, by name or ARN.
+    /// Returns a secret's metadata. `secret_id` is a name or ARN.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn describe_secret(&self, secret_id: impl Into<String>) -> Result<SecretDescription, Error> {
         let message = pb::DescribeSecretRequest { secret_id: secret_id.into() };
         let answer = self.cluster.call(Repeat::Read, message).await?;
         description(answer.secret.ok_or(Error::Incomplete("secret"))?)
     }
 
-    /// Lists secrets, one page.
+    /// Returns one page of secrets.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_secrets(&self, request: ListSecrets) -> Result<SecretPage, Error> {
         let answer = self.cluster.call(Repeat::Read, request.0).await?;
         let secrets = answer.secret_list.into_iter().map(description).collect::<Result<_, _>>()?;
         Ok(SecretPage { secrets, next_token: answer.next_token, applied_index: answer.applied_index })
     }
 
-    /// Deletes a secret, by name or ARN with the window of 30 days, or as [`DeleteSecret`] says.
+    /// Deletes a secret. Pass a name or ARN for the default 30-day recovery window, or a [`DeleteSecret`] for other
+    /// options.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn delete_secret(&self, request: impl Into<DeleteSecret>) -> Result<DeletedSecret, Error> {
         let answer = self.cluster.call(Repeat::Never, request.into().0).await?;
         let pb::DeleteSecretResponse { arn, name, deletion_date, applied_index } = answer;
         Ok(DeletedSecret { arn, name, deletion_date: time("deletion_date", deletion_date.as_ref())?, applied_index })
     }
 
-    /// Changes a secret's metadata, its value, or both.
+    /// Updates a secret's metadata, its value, or both.
     ///
     /// # Errors
-    /// [`Error`]. Without a value it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. An update without a value is not retried if its outcome is unknown.
     pub async fn update_secret(&self, request: UpdateSecret) -> Result<UpdatedSecret, Error> {
         let answer = self.cluster.call(request.repeat(), request.message).await?;
         let pb::UpdateSecretResponse { arn, name, version_id, applied_index } = answer;
         Ok(UpdatedSecret { arn, name, version_id, applied_index })
     }
 
-    /// Moves a staging label.
+    /// Moves a staging label between versions.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn update_secret_version_stage(&self, request: UpdateSecretVersionStage) -> Result<ChangedSecret, Error> {
         let answer = self.cluster.call(Repeat::Never, request.0).await?;
         let pb::UpdateSecretVersionStageResponse { arn, name, applied_index } = answer;
         Ok(ChangedSecret { arn, name, applied_index })
     }
 
-    /// Lists the versions of a secret, one page: those with a label by `client.list_secret_version_ids("name")`, or as
-    /// [`ListSecretVersionIds`] says.
+    /// Returns one page of a secret's versions. Pass a name or ARN to list the labeled versions, or a
+    /// [`ListSecretVersionIds`] for other options.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_secret_version_ids(
         &self,
         request: impl Into<ListSecretVersionIds>,
@@ -636,10 +646,11 @@ impl Client {
         Ok(VersionPage { arn, name, versions, next_token, applied_index })
     }
 
-    /// Takes a secret, by name or ARN, out of its deletion window.
+    /// Cancels the scheduled deletion of a secret. `secret_id` is a name or ARN.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn restore_secret(&self, secret_id: impl Into<String>) -> Result<ChangedSecret, Error> {
         let message = pb::RestoreSecretRequest { secret_id: secret_id.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;
@@ -647,10 +658,12 @@ impl Client {
         Ok(ChangedSecret { arn, name, applied_index })
     }
 
-    /// Sets tags of a secret, by name or ARN; a key that it has gets the new value. Answers the log index of the write.
+    /// Adds tags to a secret, overwriting the values of existing ones. `secret_id` is a name or ARN. Returns the log
+    /// index of the write.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn tag_resource<K: Into<String>, V: Into<String>>(
         &self,
         secret_id: impl Into<String>,
@@ -662,10 +675,12 @@ impl Client {
         Ok(answer.applied_index)
     }
 
-    /// Removes the tags of these keys from a secret, by name or ARN. Answers the log index of the write.
+    /// Removes the tags with the given keys from a secret. `secret_id` is a name or ARN. Returns the log index of the
+    /// write.
     ///
     /// # Errors
-    /// [`Error`]. It carries no token, so it is not repeated when its outcome is unknown.
+    /// Returns an [`Error`] if the request fails. It has no idempotency token, so it is not retried if its outcome is
+    /// unknown.
     pub async fn untag_resource<K: Into<String>>(
         &self,
         secret_id: impl Into<String>,
@@ -677,10 +692,10 @@ impl Client {
         Ok(answer.applied_index)
     }
 
-    /// Lets the cluster make a password, which it does not keep.
+    /// Generates a random password on the cluster. The password is not stored.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn get_random_password(&self, request: GetRandomPassword) -> Result<SecretValue, Error> {
         let mut answer = self.cluster.call(Repeat::Read, request.0).await?;
         Ok(SecretValue::string(std::mem::take(&mut answer.random_password)))
@@ -752,7 +767,7 @@ pub(crate) fn optional_time(time: Option<&prost_types::Timestamp>) -> Option<Sys
     time.and_then(from_wire_time).map(system_time)
 }
 
-/// A time that `SystemTime` cannot hold is the epoch's: none that a cluster stamps is.
+/// Falls back to the Unix epoch on overflow, which no timestamp from a cluster causes.
 fn system_time(time: types::Timestamp) -> SystemTime {
     let since = Duration::from_millis(time.as_millis());
     SystemTime::UNIX_EPOCH.checked_add(since).unwrap_or(SystemTime::UNIX_EPOCH)

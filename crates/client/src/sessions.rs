@@ -1,4 +1,4 @@
-//! Sessions, and what they begin with: MFA devices and identity providers.
+//! Temporary sessions (STS), MFA devices and OIDC identity providers.
 //!
 //! ```no_run
 //! # async fn run() -> Result<(), Box<dyn std::error::Error>> {
@@ -7,7 +7,7 @@
 //! let client = client::Client::from_env()?;
 //! let role_arn = "arn:aws:iam::123456789012:role/reader".to_owned();
 //! let request = AssumeRoleRequest { role_arn, role_session_name: "report".to_owned(), ..Default::default() };
-//! // Begins a session with the first call, and another one before it ends.
+//! // The session is created on the first call and renewed before it expires.
 //! let reader = client.in_role(request)?;
 //! let secret = reader.get_secret_value("my-twitter-api-key").await?;
 //! # let _ = secret;
@@ -15,11 +15,11 @@
 //! # }
 //! ```
 //!
-//! A session that was begun in another way, such as with the code of an MFA device, is for
+//! To use a session that was created separately, for example with an MFA code, call
 //! [`Client::in_session`](crate::Client::in_session).
 //!
-//! Requests and answers are the messages of `conclave.identity.v1`. A code of an MFA device is good once, so a request
-//! with one is not repeated when its outcome is unknown.
+//! Requests and responses are the messages of `conclave.identity.v1`. MFA codes are single-use, so a request that
+//! contains one is not retried if its outcome is unknown.
 
 pub use proto::identity::v1::{
     AddClientIdToOidcProviderRequest, AddClientIdToOidcProviderResponse, AssumeRoleRequest, AssumeRoleResponse,
@@ -42,65 +42,65 @@ pub use proto::identity::v1::{
 use crate::messages::services;
 
 services! {
-    /// The sessions of a cluster, as one caller sees them.
+    /// Client for session (STS) operations.
     Sessions as sessions {
-        /// Tells who the caller is.
+        /// Returns the caller's identity.
         Read get_caller_identity(GetCallerIdentityRequest) -> GetCallerIdentityResponse;
-        /// Tells whose an access key is.
+        /// Returns the account that owns an access key.
         Read get_access_key_info(GetAccessKeyInfoRequest) -> GetAccessKeyInfoResponse;
-        /// Begins a session of the caller itself.
+        /// Creates a session for the caller's own identity.
         Never get_session_token(GetSessionTokenRequest) -> GetSessionTokenResponse;
-        /// Begins a session of a role.
+        /// Creates a role session.
         Never assume_role(AssumeRoleRequest) -> AssumeRoleResponse;
-        /// Begins a session of a role for a subject that an identity provider vouches for.
+        /// Creates a role session for a subject authenticated by an OIDC identity provider.
         Read assume_role_with_web_identity(AssumeRoleWithWebIdentityRequest) -> AssumeRoleWithWebIdentityResponse;
-        /// Ends all sessions of a role that have begun.
+        /// Revokes all existing sessions of a role.
         Harmless revoke_role_sessions(RevokeRoleSessionsRequest) -> RevokeRoleSessionsResponse;
-        /// Ends all sessions of a user that have begun.
+        /// Revokes all existing sessions of a user.
         Harmless revoke_user_sessions(RevokeUserSessionsRequest) -> RevokeUserSessionsResponse;
     }
-    /// The MFA devices of an account.
+    /// Client for managing an account's MFA devices.
     MfaDevices as mfa_devices {
-        /// Makes a device that belongs to no user yet, and shows its seed.
+        /// Creates an unassigned virtual MFA device and returns its seed.
         Never create_virtual_mfa_device(CreateVirtualMfaDeviceRequest) -> CreateVirtualMfaDeviceResponse;
-        /// Deletes a device that belongs to no user.
+        /// Deletes an unassigned virtual MFA device.
         Never delete_virtual_mfa_device(DeleteVirtualMfaDeviceRequest) -> DeleteVirtualMfaDeviceResponse;
-        /// Gives a device to a user.
+        /// Enables an MFA device and assigns it to a user.
         Never enable_mfa_device(EnableMfaDeviceRequest) -> EnableMfaDeviceResponse;
-        /// Takes a device from its user.
+        /// Deactivates an MFA device and unassigns it from its user.
         Never deactivate_mfa_device(DeactivateMfaDeviceRequest) -> DeactivateMfaDeviceResponse;
-        /// Has the clock of a device followed again.
+        /// Resynchronizes an MFA device whose clock has drifted.
         Never resync_mfa_device(ResyncMfaDeviceRequest) -> ResyncMfaDeviceResponse;
-        /// Lists the devices of a user.
+        /// Lists a user's MFA devices.
         Read list_mfa_devices(ListMfaDevicesRequest) -> ListMfaDevicesResponse;
-        /// Lists the devices of the account.
+        /// Lists the account's virtual MFA devices.
         Read list_virtual_mfa_devices(ListVirtualMfaDevicesRequest) -> ListVirtualMfaDevicesResponse;
     }
-    /// The identity providers of an account.
+    /// Client for managing an account's OIDC identity providers.
     OidcProviders as oidc_providers {
-        /// Makes a provider known.
+        /// Registers an OIDC provider.
         Never create_oidc_provider(CreateOidcProviderRequest) -> CreateOidcProviderResponse;
-        /// Shows a provider.
+        /// Returns an OIDC provider.
         Read get_oidc_provider(GetOidcProviderRequest) -> GetOidcProviderResponse;
-        /// Lists providers.
+        /// Lists OIDC providers.
         Read list_oidc_providers(ListOidcProvidersRequest) -> ListOidcProvidersResponse;
-        /// Has a provider be known no more.
+        /// Deletes an OIDC provider.
         Never delete_oidc_provider(DeleteOidcProviderRequest) -> DeleteOidcProviderResponse;
-        /// Lets an audience in.
+        /// Adds a client ID (audience) to a provider.
         Harmless add_client_id_to_oidc_provider(AddClientIdToOidcProviderRequest) -> AddClientIdToOidcProviderResponse;
-        /// Lets an audience in no more.
+        /// Removes a client ID (audience) from a provider.
         Harmless remove_client_id_from_oidc_provider(RemoveClientIdFromOidcProviderRequest) -> RemoveClientIdFromOidcProviderResponse;
-        /// Changes the thumbprints of a provider.
+        /// Replaces a provider's certificate thumbprints.
         Harmless update_oidc_provider_thumbprint(UpdateOidcProviderThumbprintRequest) -> UpdateOidcProviderThumbprintResponse;
-        /// Changes the keys of a provider, or where they are fetched.
+        /// Changes a provider's signing keys, or where they are fetched from.
         Harmless update_oidc_provider_keys(UpdateOidcProviderKeysRequest) -> UpdateOidcProviderKeysResponse;
-        /// Has an API server of Kubernetes review the tokens of a provider, or nobody.
+        /// Sets or removes the Kubernetes API server that reviews a provider's tokens.
         Harmless update_oidc_provider_token_review(UpdateOidcProviderTokenReviewRequest) -> UpdateOidcProviderTokenReviewResponse;
-        /// Sets tags of a provider.
+        /// Adds or updates a provider's tags.
         Harmless tag_oidc_provider(TagOidcProviderRequest) -> TagOidcProviderResponse;
-        /// Removes tags of a provider.
+        /// Removes tags from a provider.
         Harmless untag_oidc_provider(UntagOidcProviderRequest) -> UntagOidcProviderResponse;
-        /// Lists the tags of a provider.
+        /// Lists a provider's tags.
         Read list_oidc_provider_tags(ListOidcProviderTagsRequest) -> ListOidcProviderTagsResponse;
     }
 }

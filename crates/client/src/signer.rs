@@ -1,7 +1,8 @@
-//! Calls signed with an access key, for callers without a client certificate.
+//! Signs requests with an access key, for callers without a client certificate.
 //!
-//! The signature is AWS's, Version 4, over the path, all metadata of ours and the message. So the secret access key
-//! stays here. AWS's own signer would bring a second HTTP library along; the tests compare with it.
+//! The AWS Signature Version 4 covers the path, all metadata that the client sets, and the message. The secret access
+//! key is never sent. AWS's own signer would add a second HTTP library as a dependency, so only the tests use it, as a
+//! reference.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -14,12 +15,12 @@ use tonic::Request;
 use tonic::metadata::{Ascii, KeyAndValueRef, MetadataValue};
 use zeroize::Zeroizing;
 
-/// Region and service in the scope of a signature: the region of a call is in its metadata.
+/// The fixed region and service of the credential scope. A request's actual region is sent as metadata.
 const SCOPE: [&str; 2] = ["us-east-1", "conclave"];
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const TERMINATOR: &str = "aws4_request";
 
-/// An access key, or the credentials of a session.
+/// Signs with an access key or with temporary session credentials.
 pub(crate) struct Signer {
     access_key_id: String,
     secret_access_key: Zeroizing<String>,
@@ -27,7 +28,7 @@ pub(crate) struct Signer {
 }
 
 impl Signer {
-    /// Makes a signer; `None` for texts that are no credentials.
+    /// Creates a signer, or returns `None` if the credentials are malformed.
     pub(crate) fn new(id: &str, secret: Zeroizing<String>, session_token: Option<&str>) -> Option<Self> {
         let is_id = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
         let session_token = match session_token {
@@ -45,7 +46,8 @@ impl Signer {
         })
     }
 
-    /// Signs a call of the method at `path` to the node at `authority`, with the metadata that it has by now.
+    /// Signs a request for the method at `path` on the node at `authority`. The signature covers the metadata set so
+    /// far.
     pub(crate) fn sign(&self, request: &mut Request<Bytes>, authority: &str, path: &str, now: Timestamp) {
         let payload = payload_hash(request.get_ref());
         let date = now.strftime("%Y%m%dT%H%M%SZ").to_string();
@@ -71,7 +73,7 @@ impl Signer {
         let names = headers.keys().copied().collect::<Vec<_>>().join(";");
         let mut canonical = format!("POST\n{path}\n\n");
         for (name, value) in headers {
-            // A text always takes more.
+            // Writing to a `String` cannot fail.
             let _infallible = writeln!(canonical, "{name}:{}", value.trim());
         }
         let _infallible = write!(canonical, "\n{names}\n{payload}");
@@ -90,7 +92,7 @@ impl Signer {
     }
 }
 
-/// The digest of the message as it goes over the wire: behind a byte for its compression and four for its length.
+/// Hashes the message with its gRPC framing: a one-byte compression flag and a four-byte length.
 fn payload_hash(message: &Bytes) -> String {
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX);
     let digest = Sha256::new().chain_update([0_u8]).chain_update(length.to_be_bytes()).chain_update(message);
@@ -117,7 +119,7 @@ mod tests {
     const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
     const PATH: &str = "/conclave.secrets.v1.Secrets/GetSecretValue";
 
-    /// The signature that AWS's own signer makes.
+    /// Computes the reference signature with AWS's signer.
     fn expected(now: Timestamp, token: Option<&str>) -> String {
         let identity = Credentials::new(ID, SECRET, token.map(str::to_owned), None, "test").into();
         let [region, service] = SCOPE;

@@ -1,4 +1,4 @@
-//! A cluster in the memory of a test, for programs that use this crate.
+//! An in-memory cluster for testing applications that use this crate.
 //!
 //! ```
 //! # #[tokio::main(flavor = "current_thread")]
@@ -11,10 +11,10 @@
 //! # }
 //! ```
 //!
-//! The client is the real one, so failures are repeated, watches go on and values are kept as usual. The cluster has
-//! secrets with their current values. It serves CreateSecret, PutSecretValue, GetSecretValue, BatchGetSecretValue by
-//! names, DescribeSecret, ListSecrets by names, DeleteSecret, which deletes at once, and WatchSecrets. AssumeRole
-//! begins a session of any role. Other calls are refused with UnknownOperation.
+//! The client is the real one, so retries, watch resumption and caching behave as usual. The cluster stores only the
+//! current value of each secret. It supports CreateSecret, PutSecretValue, GetSecretValue, BatchGetSecretValue (by
+//! name), DescribeSecret, ListSecrets (filtered by name), DeleteSecret (always immediate), WatchSecrets and AssumeRole
+//! (for any role). Other operations fail with UnknownOperation.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -42,14 +42,14 @@ use crate::value::SecretValue;
 
 const HISTORY: &[u8] = b"test";
 const CURRENT: &str = "AWSCURRENT";
-/// Pause between two signs of life on a watch.
+/// Interval between progress events on an idle watch.
 const PROGRESS: Duration = Duration::from_secs(10);
 
-/// A cluster in the memory of a test. Clones are the same cluster.
+/// An in-memory cluster for tests. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct TestCluster {
     state: Arc<Mutex<State>>,
-    /// The log index, for watches.
+    /// Publishes the log index to watches.
     changed: Arc<watch::Sender<u64>>,
 }
 
@@ -58,9 +58,9 @@ struct State {
     secrets: BTreeMap<String, Stored>,
     index: u64,
     reads: usize,
-    /// Number of sessions that have begun, and of those that have ended.
+    /// The numbers of created and of revoked sessions.
     sessions: (u64, u64),
-    /// The answer to all calls.
+    /// If set, every call fails with this code.
     failure: Option<ErrorCode>,
 }
 
@@ -69,19 +69,19 @@ struct Stored {
     version_id: String,
     date: prost_types::Timestamp,
     index: u64,
-    /// The answer to requests for the value.
+    /// If set, reading the value fails with this code.
     refusal: Option<ErrorCode>,
 }
 
 impl TestCluster {
-    /// A client of the cluster.
+    /// Returns a client that is connected to this cluster.
     pub fn client(&self) -> Client {
         let endpoint = Endpoint { address: "test:7400".into(), link: Link::Test(self.clone()) };
         let cluster = Cluster::new(vec![endpoint], true, None, Consistency::Linearizable, START_DEADLINE);
         Client::new(cluster, Cache::default())
     }
 
-    /// Gives a secret a value, and makes it if there is none of that name.
+    /// Sets a secret's value, creating the secret if necessary.
     pub fn put(&self, name: impl Into<String>, value: impl Into<SecretValue>) {
         self.store(name.into(), value.into(), Uuid::new_v4().to_string());
     }
@@ -91,15 +91,15 @@ impl TestCluster {
         self.change(|state| drop(state.secrets.remove(name)));
     }
 
-    /// Has every call fail from now on: with [`ErrorCode::ServiceUnavailable`] as in an outage, or with a refusal.
-    /// Watches end. `None` ends the failure.
+    /// Makes every call fail with `code` and terminates all watches. Use [`ErrorCode::ServiceUnavailable`] to simulate
+    /// an outage, and `None` to restore normal operation.
     pub fn fail(&self, code: Option<ErrorCode>) {
         self.change(|state| state.failure = code);
     }
 
-    /// Refuses the value of a secret from now on, while all else about it can be seen: with [`ErrorCode::AccessDenied`]
-    /// as without the permission for GetSecretValue, or with [`ErrorCode::DecryptionFailure`] as with a disabled key.
-    /// `None` ends it. Nothing happens if there is no such secret.
+    /// Makes reads of a secret's value fail with `code`, while its metadata remains visible. Use
+    /// [`ErrorCode::AccessDenied`] to simulate a missing GetSecretValue permission, [`ErrorCode::DecryptionFailure`] to
+    /// simulate a disabled key, and `None` to restore access. Does nothing if the secret does not exist.
     pub fn refuse_value(&self, name: &str, code: Option<ErrorCode>) {
         self.change(|state| {
             let index = state.index;
@@ -109,17 +109,17 @@ impl TestCluster {
         });
     }
 
-    /// Number of values that were read, in batches too.
+    /// Returns the number of values read so far, including batch reads.
     pub fn reads(&self) -> usize {
         self.lock().reads
     }
 
-    /// Number of sessions that have begun.
+    /// Returns the number of sessions created so far.
     pub fn sessions(&self) -> u64 {
         self.lock().sessions.0
     }
 
-    /// Ends all sessions that have begun, as their revocation does.
+    /// Revokes all existing sessions.
     pub fn end_sessions(&self) {
         let sessions = &mut self.lock().sessions;
         sessions.1 = sessions.0;
@@ -149,7 +149,7 @@ impl TestCluster {
         })
     }
 
-    /// Answers a call.
+    /// Handles a unary call.
     pub(crate) fn answer(&self, path: &str, request: Request<Bytes>) -> Result<Bytes, Status> {
         self.lock().admit(&request)?;
         let message = request.into_inner();
@@ -263,7 +263,6 @@ impl TestCluster {
         AssumeRoleResponse { credentials: Some(credentials), applied_index: state.index, ..Default::default() }
     }
 
-    /// Begins a watch.
     pub(crate) fn watch(&self, request: Request<Bytes>) -> Result<Messages, Status> {
         self.lock().admit(&request)?;
         let request = pb::WatchSecretsRequest::decode(request.into_inner())
@@ -276,7 +275,7 @@ impl TestCluster {
             is_synced: false,
             request,
         };
-        // It does not remember what was deleted, so a watch that goes on hears everything again.
+        // Deletions are not recorded, so a resumed watch is reset and receives the full state again.
         if watcher.request.after_index.is_some() {
             watcher.tell(Event::Reset(pb::Reset {}), 0);
         }
@@ -297,7 +296,7 @@ impl fmt::Debug for TestCluster {
 }
 
 impl State {
-    /// Refuses a call in a session that has ended, and every call while there is a failure.
+    /// Rejects calls from revoked sessions, and all calls while a failure is injected.
     fn admit(&self, request: &Request<Bytes>) -> Result<(), Status> {
         let token = request.metadata().get(SESSION_TOKEN_METADATA).and_then(|token| token.to_str().ok()?.parse().ok());
         let has_ended = token.is_some_and(|session: u64| session <= self.sessions.1);
@@ -358,7 +357,7 @@ fn serve<M: Method + Default>(
     Ok(Bytes::from(answer.encode_to_vec()))
 }
 
-/// One watch: the secrets that it has told, by the log index of their last change.
+/// The state of one watch, including the log index at which each reported secret last changed.
 struct Watcher {
     cluster: TestCluster,
     changed: watch::Receiver<u64>,
@@ -385,7 +384,7 @@ impl Watcher {
         }
     }
 
-    /// Tells what has changed since the last look. Returns the log index.
+    /// Queues events for the changes since the last scan. Returns the log index.
     fn look(&mut self) -> Result<u64, ErrorCode> {
         let cluster = self.cluster.clone();
         let state = cluster.lock();
@@ -423,7 +422,7 @@ impl Watcher {
     }
 }
 
-/// Returns whether a watch is about the secret of that name.
+/// Returns true if the watch covers the secret with this name.
 fn names(request: &pb::WatchSecretsRequest, name: &str) -> bool {
     let is_named = request.secret_ids.iter().any(|id| id == name || *id == arn(name));
     is_named || request.name_prefixes.iter().any(|prefix| name.starts_with(prefix.as_str()))

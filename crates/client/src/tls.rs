@@ -1,12 +1,12 @@
-//! TLS 1.3 to nodes, mutual for callers with a certificate.
+//! TLS 1.3 configuration for connections to nodes, with mutual TLS if the caller has a certificate.
 //!
-//! tonic's own TLS takes the provider that the process may have installed as its default. Here it is `aws-lc-rs`,
-//! always, with its default key exchange, the X25519MLKEM768 hybrid.
+//! tonic's built-in TLS uses whichever provider the process has installed as its default. This module always uses
+//! `aws-lc-rs` with its default key exchange, the X25519MLKEM768 hybrid.
 //!
-//! Certificate, key and authorities that were given as files are read again before each connection. A node asks for a
-//! new connection a minute before a certificate ends. So a renewed certificate is in use in time, without a restart and
-//! without a failed call. Files that cannot be used, such as a certificate whose key is still being written, leave the
-//! old ones in use.
+//! Certificates, keys and CAs that are configured as files are reloaded before each new connection. A node asks the
+//! client to reconnect one minute before its certificate expires, so a renewed certificate takes effect without a
+//! restart or a failed call. If the files are unusable, for example because the key is still being written, the
+//! previous ones stay in use.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,12 +24,12 @@ use zeroize::Zeroizing;
 use crate::builder::ConfigError;
 use crate::certificate::Leaf;
 
-/// Names of HTTP/2. A node that has left its cluster speaks it by the second one, to say why it takes no calls.
+/// ALPN identifiers for HTTP/2. A node that has left its cluster negotiates the second one, so that it can explain why
+/// it rejects calls.
 pub(crate) const HTTP_2: [&[u8]; 2] = [b"h2", b"conclave-h2"];
-/// Bytes of a PEM file.
 const PEM_FILE_BYTES: u64 = 1 << 20;
 
-/// A PEM text, and its file if it has one that can be read again.
+/// PEM data, and its path if it came from a file that can be reloaded.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Pem {
     name: &'static str,
@@ -42,17 +42,14 @@ impl Pem {
         Self { name, text: Zeroizing::new(text.to_vec()), file: None }
     }
 
-    /// Reads a file. One that is a pipe can be read once only.
-    ///
-    /// # Errors
-    /// The error of the system.
+    /// Reads a PEM file. A pipe can only be read once, so it is never reloaded.
     pub(crate) fn of_file(name: &'static str, path: PathBuf) -> io::Result<Self> {
         let metadata = fs::metadata(&path)?;
         let text = read(&path, &metadata)?;
         Ok(Self { name, text, file: metadata.is_file().then(|| path.into()) })
     }
 
-    /// The same with the present content of the file.
+    /// Returns a copy with the file's current contents.
     fn again(&self) -> Result<Self, ConfigError> {
         let Some(file) = &self.file else { return Ok(self.clone()) };
         let text = fs::metadata(file).and_then(|metadata| read(file, &metadata));
@@ -104,7 +101,7 @@ fn read(path: &Path, metadata: &fs::Metadata) -> io::Result<Zeroizing<Vec<u8>>> 
     fs::read(path).map(Zeroizing::new)
 }
 
-/// The authorities that a client trusts, and the certificate that it shows with its key.
+/// The trusted CAs, and the client certificate with its private key.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Pems {
     pub(crate) ca: Pem,
@@ -173,18 +170,18 @@ fn do_not_fit(certificate: &Pem, leaf: Option<&Leaf>, key: &Pem, error: rustls::
     }
 }
 
-/// The configuration of a connection, made of the files as they were when they could last be used.
+/// A TLS configuration built from the last usable versions of the files.
 #[derive(Clone)]
 pub(crate) struct Identity {
     pems: Arc<Pems>,
     pub(crate) connector: TlsConnector,
     leaf: Option<Arc<Leaf>>,
-    /// The reason why the present files are not in use.
+    /// Why the current files could not be loaded.
     unusable: Option<Arc<str>>,
 }
 
 impl Identity {
-    /// The reason for which a node refuses the client certificate, as far as it can be seen from here.
+    /// Returns the reason why a node would reject the client certificate, if it can be determined locally.
     pub(crate) fn fault(&self) -> Option<String> {
         let fault = self.leaf.as_ref()?.fault(Timestamp::now())?;
         Some(match &self.unusable {
@@ -207,7 +204,7 @@ impl Identity {
         }
     }
 
-    /// Goes on with the old files, since the present ones have an error.
+    /// Records a failed reload and keeps the previous configuration.
     fn keep(&mut self, error: &ConfigError) {
         let text = match std::error::Error::source(error) {
             Some(source) => format!("{error}: {source}"),
@@ -220,33 +217,29 @@ impl Identity {
     }
 }
 
-/// The configuration of all connections of a client.
+/// The TLS configuration shared by all connections of a client.
 pub(crate) struct Tls {
     identity: Mutex<Identity>,
     has_files: bool,
 }
 
 impl Tls {
-    /// Reads the PEM texts.
-    ///
-    /// # Errors
-    /// [`ConfigError`] for what cannot be used.
     pub(crate) fn new(pems: Pems) -> Result<Arc<Self>, ConfigError> {
         let has_files = pems.have_files();
         Ok(Arc::new(Self { identity: Mutex::new(pems.configure()?), has_files }))
     }
 
-    /// The configuration for a connection that is made now.
+    /// Reloads the files, if any, and returns the configuration for a new connection.
     pub(crate) async fn present(self: &Arc<Self>) -> Identity {
         if self.has_files {
             let tls = self.clone();
-            // The lock is held while files are read, so only threads for such work wait for it.
+            // The lock is held during file I/O, so only blocking threads should wait for it.
             let read = move || {
                 let mut identity = tls.lock();
                 identity.read_again();
                 identity.clone()
             };
-            // Fails only while the runtime stops.
+            // This fails only during runtime shutdown.
             if let Ok(identity) = tokio::task::spawn_blocking(read).await {
                 return identity;
             }
@@ -265,7 +258,7 @@ mod tests {
 
     use super::*;
 
-    /// A certificate and its key in the files of a folder.
+    /// Writes a certificate to `folder` and returns its key.
     fn write(folder: &Path, name: &str) -> KeyPair {
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new([name.to_owned()]).unwrap().self_signed(&key).unwrap();
@@ -286,7 +279,7 @@ mod tests {
         let identity = Some((file("client certificate", certificate.clone()), file("private key", key.clone())));
         let tls = Tls::new(Pems { ca, identity }).unwrap();
         let first = tls.present().await;
-        // The same files are the same configuration, with the TLS sessions that it remembers.
+        // Unchanged files reuse the configuration, including its TLS session cache.
         assert!(Arc::ptr_eq(&first.pems, &tls.present().await.pems));
 
         let renewed = write(folder.path(), "new");

@@ -1,15 +1,16 @@
-//! Usage and its cost, by month.
+//! Monthly usage and cost reports.
 //!
-//! Requests and answers are the messages of `conclave.monitoring.v1`. Amounts are decimal numbers in texts.
+//! Requests and responses are the messages of `conclave.monitoring.v1`. Amounts are decimal strings.
 
 pub use proto::monitoring::v1::{GetUsageReportRequest, GetUsageReportResponse, UsageLine};
 
 use crate::messages::services;
 
 services! {
-    /// Usage and its cost.
+    /// Client for usage and cost reports.
     Usage as usage {
-        /// Reports a month: that of all accounts for the first one, and its own for every other one.
+        /// Returns the usage for one month. The cluster's first account sees all accounts, and every other account sees
+        /// only its own usage.
         Read get_usage_report(GetUsageReportRequest) -> GetUsageReportResponse;
     }
 }

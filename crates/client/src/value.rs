@@ -1,12 +1,12 @@
-//! A value in the clear.
+//! Plaintext secret values.
 
 use std::fmt;
 use std::str::Utf8Error;
 
 use zeroize::Zeroizing;
 
-/// A secret's value: text (SecretString) or bytes (SecretBinary). It is zeroed when dropped and prints its length only.
-/// Only methods named `expose` show its content.
+/// A secret value: text (SecretString) or bytes (SecretBinary). It is zeroized on drop, and its `Debug` output shows
+/// only its length. Only the `expose_*` methods reveal the contents.
 pub struct SecretValue(Kind);
 
 enum Kind {
@@ -15,30 +15,30 @@ enum Kind {
 }
 
 impl SecretValue {
-    /// A SecretString.
+    /// Creates a SecretString.
     pub fn string(text: impl Into<String>) -> Self {
         Self(Kind::String(Zeroizing::new(text.into())))
     }
 
-    /// A SecretString out of bytes, which are copied.
+    /// Creates a SecretString by copying UTF-8 bytes.
     ///
     /// # Errors
-    /// [`Utf8Error`] when they are not UTF-8.
+    /// Returns a [`Utf8Error`] if the bytes are not valid UTF-8.
     pub fn string_from_utf8(bytes: &[u8]) -> Result<Self, Utf8Error> {
         str::from_utf8(bytes).map(Self::string)
     }
 
-    /// A SecretBinary.
+    /// Creates a SecretBinary.
     pub fn binary(bytes: impl Into<Vec<u8>>) -> Self {
         Self(Kind::Binary(Zeroizing::new(bytes.into())))
     }
 
-    /// Returns whether the value is a SecretBinary.
+    /// Returns true if the value is a SecretBinary.
     pub const fn is_binary(&self) -> bool {
         matches!(self.0, Kind::Binary(_))
     }
 
-    /// The text of a SecretString; `None` for a SecretBinary.
+    /// Returns the text of a SecretString, or `None` for a SecretBinary.
     pub fn expose_str(&self) -> Option<&str> {
         match &self.0 {
             Kind::String(text) => Some(text),
@@ -46,7 +46,7 @@ impl SecretValue {
         }
     }
 
-    /// The bytes of either.
+    /// Returns the bytes of a SecretString or SecretBinary.
     pub fn expose_bytes(&self) -> &[u8] {
         match &self.0 {
             Kind::String(text) => text.as_bytes(),
@@ -54,7 +54,7 @@ impl SecretValue {
         }
     }
 
-    /// The two members that a request has for it.
+    /// Converts the value into a request's `secret_string` and `secret_binary` fields.
     pub(crate) fn into_members(self) -> (Option<String>, Option<Vec<u8>>) {
         match self.0 {
             Kind::String(mut text) => (Some(std::mem::take(&mut *text)), None),

@@ -1,4 +1,4 @@
-//! The watch of secrets: a stream that goes on by itself on another node.
+//! Watches secrets for changes, resuming automatically on another node after a failure.
 
 use std::fmt;
 use std::pin::Pin;
@@ -24,44 +24,46 @@ use crate::link::{Messages, streaming};
 use crate::secrets::{Secret, SecretDescription, description, secret};
 
 pub(crate) const PATH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
-/// Time for the beginning of a stream. A node that is behind may take ten seconds to catch up.
+/// Timeout for opening a stream. A lagging node may take ten seconds to catch up.
 const OPENING: Duration = Duration::from_secs(15);
-/// Time without a message after which a node is given up; each sends one every ten seconds.
+/// A stream without a message for this long is abandoned. Nodes send one every ten seconds.
 pub(crate) const SILENCE: Duration = Duration::from_secs(30);
-/// Longest pause between two attempts when no node answers.
+/// Maximum backoff between attempts while no node responds.
 const MOST_PAUSE: Duration = Duration::from_secs(5);
 
-/// Secrets to watch.
+/// A request to watch secrets.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct WatchSecrets(pb::WatchSecretsRequest);
 
 impl WatchSecrets {
-    /// One more secret, by name or ARN; up to 1,000. There may be none of that name yet.
+    /// Adds a secret by name or ARN, up to 1,000 in total. The secret does not have to exist yet.
     pub fn secret(mut self, secret_id: impl Into<String>) -> Self {
         self.0.secret_ids.push(secret_id.into());
         self
     }
 
-    /// All secrets whose names begin so; up to 10 beginnings. An empty one means all secrets of the region.
+    /// Adds all secrets whose names start with `name_prefix`, up to 10 prefixes in total. An empty prefix matches every
+    /// secret in the region.
     pub fn prefix(mut self, name_prefix: impl Into<String>) -> Self {
         self.0.name_prefixes.push(name_prefix.into());
         self
     }
 
-    /// Sends the value of AWSCURRENT with each change.
+    /// Includes the AWSCURRENT value with each change.
     pub const fn with_values(mut self) -> Self {
         self.0.include_values = true;
         self
     }
 
-    /// Tells changes of description, tags, key, policy and rotation too.
+    /// Also reports changes to the description, tags, key, policy and rotation settings.
     pub const fn with_metadata_changes(mut self) -> Self {
         self.0.include_metadata_changes = true;
         self
     }
 
-    /// Tells only the changes since an earlier watch of the same secrets, and not all that is there now.
+    /// Resumes an earlier watch of the same secrets. Only changes after `position` are reported, instead of the full
+    /// current state.
     pub fn after(mut self, position: WatchPosition) -> Self {
         self.0.after_index = Some(position.index);
         self.0.history = position.history;
@@ -75,35 +77,35 @@ impl<T: Into<String>> From<T> for WatchSecrets {
     }
 }
 
-/// The place of a watch in the history of its cluster, where another watch can go on.
+/// A position in the cluster's history from which a watch can be resumed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchPosition {
     /// The log index of the last message.
     pub index: u64,
-    /// The id of the history. A cluster that was restored from a backup has another one.
+    /// The history ID, which changes when the cluster is restored from a backup.
     pub history: Vec<u8>,
 }
 
-/// A message of a watch.
+/// An event from a watch.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum WatchEvent {
-    /// A secret, as it is since its newest change. Changes between two events are not told.
+    /// A secret changed. The event carries its latest state, and intermediate changes are not reported.
     Changed(Box<WatchedSecret>),
-    /// A secret that was deleted, or that the caller may no longer see.
+    /// A secret was deleted, or the caller is no longer allowed to see it.
     Gone {
         /// The secret's ARN.
         arn: String,
-        /// The name.
+        /// The secret's name.
         name: String,
     },
-    /// Everything comes anew. Secrets that are not named before [`Self::Synced`] are gone.
+    /// The watch is resending the full state. Secrets that are not reported before [`Self::Synced`] are gone.
     Reset,
-    /// All that was there when the stream began has been told.
+    /// Everything that existed when the stream started has been reported.
     Synced,
-    /// No change that is acknowledged is missing. It comes every ten seconds.
+    /// All acknowledged changes have been reported. Sent every ten seconds.
     Progress,
-    /// No node tells changes at the moment. The watch goes on by itself as soon as one does.
+    /// No node is currently serving the watch. It resumes automatically as soon as one does.
     Interrupted(AttemptError),
 }
 
@@ -111,33 +113,33 @@ pub enum WatchEvent {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct WatchedSecret {
-    /// The metadata.
+    /// The secret's metadata.
     pub secret: SecretDescription,
-    /// The version that has AWSCURRENT.
+    /// The ID of the AWSCURRENT version.
     pub current_version_id: String,
-    /// The value of that version, if it was asked for and may be read.
+    /// The value of that version, if values were requested and the caller may read it.
     pub value: Option<Secret>,
-    /// True if the caller cannot read that value: it has no permission, the key is disabled, or there is no value. The
-    /// watch tells when that changes.
+    /// True if the caller cannot read that value, because it lacks permission, the key is disabled, or there is no
+    /// value. The watch reports when this changes.
     pub is_refused: bool,
 }
 
-/// A watch under way: a stream of [`WatchEvent`]s. It ends after an error, which is always a refusal.
+/// A stream of [`WatchEvent`]s. It ends after an error. Transient failures are retried and never returned as errors.
 pub struct Watch {
     events: Pin<Box<dyn Stream<Item = Told> + Send>>,
     position: WatchPosition,
 }
 
-/// An event, and the position behind it.
+/// An event and the position after it.
 type Told = (Result<WatchEvent, Error>, WatchPosition);
 
 impl Watch {
-    /// The next event; `None` after an error. A call that is dropped loses nothing.
+    /// Returns the next event, or `None` after an error. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Result<WatchEvent, Error>> {
         StreamExt::next(self).await
     }
 
-    /// The position behind the last event, for [`WatchSecrets::after`].
+    /// Returns the position after the last event, for use with [`WatchSecrets::after`].
     pub const fn position(&self) -> &WatchPosition {
         &self.position
     }
@@ -187,42 +189,42 @@ impl fmt::Debug for Watch {
 }
 
 impl Client {
-    /// Watches secrets: `client.watch("prod/db")`, or as [`WatchSecrets`] says. First comes each secret that is there,
-    /// then each change. The stream goes on by itself on another node, and with the next session.
+    /// Watches secrets, as in `client.watch("prod/db")`. Pass a [`WatchSecrets`] for more options. The stream reports
+    /// each existing secret, then each change. It resumes automatically after a node fails or the session is renewed.
     ///
-    /// A service that only wants the newest value has it easier with [`Client::cached`].
+    /// If you only need the latest value, [`Client::cached`] is simpler.
     pub fn watch(&self, request: impl Into<WatchSecrets>) -> Watch {
         Watch::begin(&self.cluster, request.into())
     }
 }
 
-/// The end of a stream, or of an attempt to begin one.
+/// Why a stream ended or could not be opened.
 enum Lost {
-    /// The node has nothing more to tell, as one that stops.
+    /// The node closed the stream, for example during shutdown.
     Ended,
     Silent,
     Status(Status),
-    /// The session of the caller cannot be begun.
+    /// The caller's session could not be created.
     Session(Error),
 }
 
-/// One watch over the streams of several nodes.
+/// Drives one watch across successive streams from different nodes.
 struct Follower {
     cluster: Cluster,
-    /// The request, with the position behind the last message.
+    /// The request, updated to resume after the last message.
     request: pb::WatchSecretsRequest,
-    /// Position of the endpoint whose stream this is.
+    /// Index of the endpoint that serves the current stream.
     node: usize,
-    /// The proof that the stream was begun with.
+    /// The credential that opened the stream.
     held: Option<Held>,
     messages: Option<Messages>,
-    /// True if the stream has brought a message.
+    /// True if the current stream has delivered a message.
     has_told: bool,
-    /// Streams that failed since the last progress.
+    /// Number of failed streams since the last progress event.
     failures: usize,
     /// The most informative of those failures.
     best: BestFailure,
-    /// Nodes in a row that do not know watches.
+    /// Number of consecutive nodes that do not support watches.
     strangers: usize,
     is_over: bool,
 }
@@ -241,7 +243,7 @@ impl Follower {
         None
     }
 
-    /// The next message, of a new stream if there is none.
+    /// Receives the next message, opening a stream if necessary.
     async fn hear(&mut self) -> Result<pb::WatchSecretsResponse, Lost> {
         if self.messages.is_none() {
             self.messages = Some(self.begin().await?);
@@ -268,7 +270,8 @@ impl Follower {
 
     fn take(&mut self, message: pb::WatchSecretsResponse) -> Option<Result<WatchEvent, Error>> {
         (self.has_told, self.strangers) = (true, 0);
-        // A node that ends each stream soon after its first message is no better than one that does not answer.
+        // Only a progress event resets the backoff: a node that closes each stream right after the first message is not
+        // healthy.
         if matches!(message.event, Some(Event::Progress(_))) {
             (self.failures, self.best) = (0, BestFailure::default());
         }
@@ -276,13 +279,13 @@ impl Follower {
         if !message.history.is_empty() {
             self.request.history = message.history;
         }
-        // A newer node may tell what this client does not know.
+        // Skip event types from newer nodes that this client does not know.
         let event = event(message.event?);
         self.is_over = event.is_err();
         Some(event)
     }
 
-    /// Decides what the end of a stream means. Mostly, another node is asked.
+    /// Handles the end of a stream, usually by failing over to another node.
     fn lose(&mut self, lost: Lost) -> Option<Result<WatchEvent, Error>> {
         self.messages = None;
         let endpoint = self.cluster.endpoints.at(self.node);
@@ -303,7 +306,7 @@ impl Follower {
         if !ends_with_session {
             self.held = None;
         }
-        // A stream that has told something was allowed. The next one shows whether it still is.
+        // A stream that delivered a message was authorized at first. The next stream shows whether it still is.
         let is_final = is_refusal && !self.has_told && !ends_with_session;
         if is_final && (self.strangers == 0 || self.strangers >= nodes) {
             self.is_over = true;
@@ -312,12 +315,12 @@ impl Follower {
         self.cluster.endpoints.avoid(self.node);
         tracing::debug!(endpoint = error.endpoint, why = %error.why, "the watch goes on elsewhere");
         let (error, _) = self.best.record(error, Fate::NotDone);
-        // By now each node has been asked, also the one that the last stream came from.
+        // Every node has been tried by now, including the one that served the last stream.
         (self.failures == nodes + 1).then_some(Ok(WatchEvent::Interrupted(error)))
     }
 }
 
-/// Returns whether a node does not know watches. During an upgrade others do.
+/// Returns true if the node does not support watches. During a rolling upgrade, other nodes may.
 fn is_unknown(error: &AttemptError) -> bool {
     match &error.why {
         Why::Answer(refusal) => refusal.code == Some(ErrorCode::UnknownOperation) || refusal.reason == "Unimplemented",

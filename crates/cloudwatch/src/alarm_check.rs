@@ -97,7 +97,7 @@ const BUILT_IN: [BuiltIn; 7] = [
 /// Checks that some sequence of data points puts an alarm into the state `ALARM`.
 ///
 /// # Errors
-/// The cause, as the end of a sentence.
+/// Returns the cause, phrased as the end of a sentence.
 pub fn check_can_fire(watch: &MetricWatch) -> Result<(), String> {
     let built_in = find_built_in(watch)?;
     let fires_without_data = watch.missing_data == Some(MissingData::Breaching);

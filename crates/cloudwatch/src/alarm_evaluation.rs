@@ -1,4 +1,4 @@
-//! The state that an alarm on a metric should have.
+//! Evaluates metric alarms.
 //!
 //! Source: the CloudWatch user guide, "How alarm state is evaluated when data is missing".
 
@@ -14,26 +14,23 @@ use crate::decimal::float;
 use crate::state_change::NewState;
 use crate::statistics::{Statistic, periods, series_of};
 
-/// Time that the nodes get to report the requests of a period that has ended.
+/// Time for the nodes to report their request metrics after a period ends.
 const REPORT_TIME: Duration = Duration::from_secs(15);
-/// Periods before those of the alarm in which points are sought while some are missing.
+/// Extra periods before the evaluation periods that are searched when data points are missing.
 const EARLIER_PERIODS: u32 = 2;
-/// Points that a reason names.
+/// Maximum number of data points listed in a state reason.
 const NAMED_POINTS: usize = 10;
 /// Steps to find the series of an alarm and to format a reason.
 const ALARM_STEPS: usize = 1 << 15;
 
-/// The end of the last period that an alarm looks at, at some time. It moves on each minute, or each period if that is
-/// shorter.
+/// Returns the end of the last period that an alarm evaluates at `now`. It advances every minute, or every period if
+/// that is shorter.
 pub fn evaluated_through(watch: &MetricWatch, now: Timestamp) -> Timestamp {
     let step_ms = u64::from(watch.period_seconds.clamp(1, 60)) * 1_000;
     Timestamp::from_millis(now.as_millis().saturating_sub(REPORT_TIME.as_secs() * 1_000) / step_ms * step_ms)
 }
 
-/// The next state of an alarm; `None` if its present one stays.
-///
-/// # Errors
-/// [`OverBudget`].
+/// Returns an alarm's next state, or `None` if it keeps its state.
 pub fn evaluate(
     all: &Monitoring,
     alarm: &Alarm,
@@ -59,7 +56,7 @@ pub fn evaluate(
     Ok(decide(alarm, watch, statistic, &window, &values, now))
 }
 
-/// The periods in which an evaluation looks for points.
+/// The evaluation range: the periods that are searched for data points.
 struct Window {
     start: Timestamp,
     end: Timestamp,
@@ -127,8 +124,8 @@ fn decide(
     Some(NewState { value, reason: reason(watch, value, counted, threshold), data: Some(data.to_string()) })
 }
 
-/// The rule itself. `breaches` has a place for each period, oldest first; `needed` of the last `periods` must breach.
-/// `None` keeps the state.
+/// Applies the "M out of N" rule. `breaches` has one entry per period, oldest first, and `needed` of the last `periods`
+/// must breach. `None` keeps the current state.
 fn state_of(breaches: &[Option<bool>], periods: usize, needed: usize, missing: MissingData) -> Option<AlarmState> {
     let known: Vec<bool> = breaches.iter().rev().flatten().copied().take(periods).collect();
     let breaching = known.iter().filter(|is_breach| **is_breach).count();
@@ -140,7 +137,7 @@ fn state_of(breaches: &[Option<bool>], periods: usize, needed: usize, missing: M
         MissingData::Missing if known.is_empty() => Some(AlarmState::InsufficientData),
         _ if breaching < known.len() => by_count(breaching),
         MissingData::Ignore => None,
-        // All known periods breach. That counts once the oldest of them is old enough.
+        // All known periods breach. The alarm fires once the oldest is at least `needed` periods old.
         MissingData::Missing => {
             let age = breaches.len() - breaches.iter().position(Option::is_some)?;
             (age >= needed).then_some(AlarmState::Alarm)
@@ -157,12 +154,12 @@ fn is_breach(comparison: Comparison, value: f64, threshold: f64) -> bool {
     }
 }
 
-/// Returns whether fewer than ten values lie beyond a percentile. Source: the user guide, "Percentile-based alarms".
+/// Returns whether fewer than ten samples lie beyond a percentile. Source: the user guide, "Percentile-based alarms".
 fn has_few_samples(statistic: Statistic, point: &Point) -> bool {
     matches!(statistic, Statistic::Percentile(percent) if float(point.count) * percent.min(100.0 - percent) < 1_000.0)
 }
 
-/// The reason of a state, in the words of AWS.
+/// Formats the state reason with AWS's wording.
 fn reason(watch: &MetricWatch, state: AlarmState, counted: &[(&Point, f64)], threshold: f64) -> String {
     let counting = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let was = |count: usize| if count == 1 { "was" } else { "were" };
@@ -211,8 +208,8 @@ fn reason(watch: &MetricWatch, state: AlarmState, counted: &[(&Point, f64)], thr
 mod tests {
     use super::*;
 
-    /// The two tables of AWS's guide: the points, oldest first, how many of 3 must breach, and the states for `missing`,
-    /// `ignore`, `breaching` and `notBreaching`. `=` keeps the state.
+    /// The two tables from AWS's guide. Each row has the data points (oldest first), how many of 3 must breach, and the
+    /// resulting states for `missing`, `ignore`, `breaching` and `notBreaching`. `=` keeps the state.
     const TABLES: [(&str, usize, &str); 10] = [
         ("0-X-X", 3, "OOOO"),
         ("0----", 3, "OOOO"),

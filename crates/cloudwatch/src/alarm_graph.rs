@@ -16,7 +16,7 @@ use crate::api_names::{dated, with_offset};
 use crate::budget::{OverBudget, charge};
 use crate::state_change::NewState;
 
-/// Children listed in the reason of a state.
+/// Maximum number of children listed in a state reason.
 const NAMED_CHILDREN: usize = 10;
 /// The start of the reason data that [`transition`] produces.
 const COMPUTED_DATA_PREFIX: &str = r#"{"triggeringAlarms":"#;
@@ -40,9 +40,6 @@ struct Entries {
 
 impl RuleCache {
     /// Returns the rule of an alarm, or `None` for a metric alarm.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
     pub fn rule(&self, alarm: &Alarm, steps: &Steps) -> Result<Option<Arc<Rule>>, OverBudget> {
         let Watched::Rule(text) = &alarm.terms.watched else { return Ok(None) };
         charge(steps, LOOKUP_STEPS)?;
@@ -94,19 +91,13 @@ impl<'a> AlarmGraph<'a> {
     }
 
     /// Returns whether giving `rule` to the alarm `name` would make that alarm depend on itself.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
     pub fn closes_cycle(&self, name: &str, rule: &Rule, steps: &Steps) -> Result<bool, OverBudget> {
         let Some(&target) = self.by_name.get(name) else { return Ok(false) };
         self.reaches(&self.resolve(rule, steps)?, target, steps)
     }
 
-    /// Returns the next state of a composite alarm, or `None` if it keeps its state. A manually set state lasts until
-    /// a child changes, and an alarm on a cycle is not evaluated.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
+    /// Returns the next state of a composite alarm, or `None` if it keeps its state. A manually set state lasts until a
+    /// child changes, and an alarm on a cycle is not evaluated.
     pub fn evaluate(&self, name: &str, steps: &Steps) -> Result<Option<NewState>, OverBudget> {
         self.by_name.get(name).map_or(Ok(None), |&index| self.next_state(index, None, steps))
     }

@@ -1,4 +1,4 @@
-//! Rules of composite alarms: `ALARM("a") AND NOT (OK(b) OR FALSE)`.
+//! Composite alarm rules, such as `ALARM("a") AND NOT (OK(b) OR FALSE)`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,12 +9,12 @@ use types::{Namespace, Steps};
 use crate::api_names::STATES;
 use crate::budget::{OverBudget, charge};
 
-/// Alarms that a rule may name.
+/// Maximum number of alarms that a rule may reference.
 const CHILDREN: usize = 100;
-/// Levels of parentheses and of `NOT`.
+/// Maximum nesting depth of parentheses and `NOT`.
 const DEPTH: usize = 32;
 
-/// A parsed rule. It takes about as much memory as its text.
+/// A parsed rule. Uses about as much memory as its source text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
     /// Alarm names, sorted and distinct.
@@ -26,7 +26,7 @@ pub struct Rule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Operation {
     Constant(bool),
-    /// The child with this index has this state.
+    /// True if the child at this index is in this state.
     Is(AlarmState, u16),
     Not,
     And,
@@ -34,10 +34,10 @@ enum Operation {
 }
 
 impl Rule {
-    /// Reads a rule of an alarm. Children are named by their names or ARNs, and are of the same account and region.
+    /// Parses an alarm rule. Children are referenced by name or ARN, and belong to the same account and region.
     ///
     /// # Errors
-    /// The fault, in a sentence.
+    /// Returns a user-facing message with the cause.
     pub fn parse(text: &str, home: &Namespace) -> Result<Self, String> {
         let own_arns = Alarm::arn_of(home, "");
         let mut parser = Parser { rest: text, own_arns, children: BTreeMap::new(), program: Vec::new() };
@@ -58,19 +58,13 @@ impl Rule {
         self.children.iter().map(|name| &**name)
     }
 
-    /// Returns whether the rule names an alarm.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
+    /// Returns whether the rule references the alarm `name`.
     pub fn has_child(&self, name: &str, steps: &Steps) -> Result<bool, OverBudget> {
         charge(steps, 64 + name.len())?;
         Ok(self.children.binary_search_by(|child| (**child).cmp(name)).is_ok())
     }
 
-    /// Evaluates the rule. `states` has the state of each of [`Self::children`], or `None` for a missing alarm.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
+    /// Evaluates the rule. `states` holds the state of each of [`Self::children`], or `None` for a missing alarm.
     pub fn holds(&self, states: &[Option<AlarmState>], steps: &Steps) -> Result<bool, OverBudget> {
         charge(steps, 4 * self.program.len() + 16 * states.len())?;
         // The top of the operand stack is kept out of the vector.
@@ -90,11 +84,8 @@ impl Rule {
         Ok(top)
     }
 
-    /// Returns a child in none of whose states the rule can be true, as in `ALARM(a) AND OK(a)`. Constants count as
-    /// unknown, since `AND FALSE` disables a rule on purpose.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
+    /// Returns a child for which the rule is false in every state, as in `ALARM(a) AND OK(a)`. Constants count as
+    /// unknown, since `AND FALSE` is a deliberate way to disable a rule.
     pub fn contradiction(&self, steps: &Steps) -> Result<Option<&str>, OverBudget> {
         for (child, name) in (0..).zip(self.children()) {
             charge(steps, 4 * STATES.len() * self.program.len())?;
@@ -125,7 +116,7 @@ impl Rule {
 
 struct Parser<'a> {
     rest: &'a str,
-    /// The beginning of the ARNs of the alarms that a rule may name.
+    /// The ARN prefix of the alarms that the rule may reference.
     own_arns: String,
     /// The index of each name, in order of first appearance.
     children: BTreeMap<Box<str>, u16>,

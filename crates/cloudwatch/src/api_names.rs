@@ -1,13 +1,13 @@
-//! The words of CloudWatch's API. Source: its model.
+//! Enum values and text formats of the CloudWatch API. Source: the CloudWatch service model.
 
 use state::{AlarmState, Comparison, MissingData};
 use types::{Region, Timestamp};
 
-/// The states of an alarm, in the order in which AWS lists them in errors.
+/// Alarm states, in the order in which AWS lists them in error messages.
 pub const STATES: [(&str, AlarmState); 3] =
     [("INSUFFICIENT_DATA", AlarmState::InsufficientData), ("ALARM", AlarmState::Alarm), ("OK", AlarmState::Ok)];
 
-/// The comparisons with a threshold.
+/// Values of `ComparisonOperator`.
 pub const COMPARISONS: [(&str, Comparison); 4] = [
     ("GreaterThanOrEqualToThreshold", Comparison::AtLeast),
     ("GreaterThanThreshold", Comparison::Above),
@@ -15,7 +15,7 @@ pub const COMPARISONS: [(&str, Comparison); 4] = [
     ("LessThanOrEqualToThreshold", Comparison::AtMost),
 ];
 
-/// The meanings of a period without data.
+/// Values of `TreatMissingData`.
 pub const MISSING_DATA: [(&str, MissingData); 4] = [
     ("missing", MissingData::Missing),
     ("ignore", MissingData::Ignore),
@@ -23,10 +23,9 @@ pub const MISSING_DATA: [(&str, MissingData); 4] = [
     ("notBreaching", MissingData::NotBreaching),
 ];
 
-/// The unit of points that name none.
+/// The unit of data points that specify none.
 pub const NO_UNIT: &str = "None";
 
-/// The units of points.
 pub const UNITS: [&str; 27] = [
     "Seconds",
     "Microseconds",
@@ -57,12 +56,13 @@ pub const UNITS: [&str; 27] = [
     NO_UNIT,
 ];
 
-/// The word of a meaning in one of these tables.
+/// Returns the API name of a value in one of these tables.
 pub fn word_of<T: PartialEq>(table: &[(&'static str, T)], meaning: &T) -> &'static str {
     table.iter().find(|(_, known)| known == meaning).map_or("", |(word, _)| word)
 }
 
-/// The name of a region in messages: the long one of AWS for the regions of `conclave dev`, else its own.
+/// Returns a region's display name for messages: AWS's long name for the regions of `conclave dev`, otherwise the
+/// region code.
 pub(crate) fn long_name(region: &Region) -> &str {
     match region.as_str() {
         "us-east-1" => "US East (N. Virginia)",
@@ -75,12 +75,12 @@ pub(crate) fn long_name(region: &Region) -> &str {
     }
 }
 
-/// `2026-12-23T04:26:40.123Z`.
+/// Formats a timestamp as `2026-12-23T04:26:40.123Z`.
 pub fn iso_8601(moment: Timestamp) -> String {
     dated(moment, "%Y-%m-%dT%H:%M:%S%.3fZ")
 }
 
-/// A moment as the JSON of alarms has it: `2026-12-23T04:26:40.123+0000`.
+/// Formats a timestamp as in alarm JSON: `2026-12-23T04:26:40.123+0000`.
 pub(crate) fn with_offset(moment: Timestamp) -> String {
     dated(moment, "%Y-%m-%dT%H:%M:%S%.3f+0000")
 }

@@ -10,23 +10,20 @@ use crate::api_names::dated;
 use crate::budget::{OverBudget, charge};
 use crate::statistics::Statistic;
 
-/// Bytes at which an expanded label is truncated.
+/// Maximum length of an expanded label. Longer ones are truncated.
 const LABEL_BYTES: usize = 4_096;
-/// Steps to expand a placeholder, in addition to those for the data points.
+/// Cost of expanding a placeholder, excluding the cost per data point.
 const PLACEHOLDER_STEPS: usize = 2_048;
 
 /// A query result, with everything that its label can refer to.
 #[derive(Debug)]
 pub struct Labeled<'a> {
-    /// The label that the result has if the query gives none.
+    /// The label to use if the query specifies none.
     pub default_label: &'a str,
     /// The account and region.
     pub home: &'a Namespace,
-    /// The metric.
     pub metric: &'a Metric,
-    /// The statistic.
     pub statistic: Statistic,
-    /// The period.
     pub period_seconds: u32,
     /// The data points of all pages, oldest first.
     pub points: &'a [(Timestamp, f64)],
@@ -35,10 +32,8 @@ pub struct Labeled<'a> {
 }
 
 impl Labeled<'_> {
-    /// Expands the placeholders of a label. Unknown ones are kept, and those that lack data become `--`.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
+    /// Expands the placeholders in a label. Unknown placeholders are left unchanged, and those without data become
+    /// `--`.
     pub fn expand(&self, template: &str, steps: &Steps) -> Result<String, OverBudget> {
         let mut parts = template.split("${");
         let mut label = parts.next().unwrap_or_default().to_owned();

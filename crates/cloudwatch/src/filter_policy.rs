@@ -1,7 +1,7 @@
-//! Filter policies of subscriptions: `{"NewStateValue": ["ALARM"], "AlarmName": [{"prefix": "prod-"}]}`.
+//! Subscription filter policies, such as `{"NewStateValue": ["ALARM"], "AlarmName": [{"prefix": "prod-"}]}`.
 //!
-//! Source: the SNS developer guide, "Amazon SNS subscription filter policies". Operators that are not named in
-//! [`Choices`] are refused.
+//! Source: the SNS developer guide, "Amazon SNS subscription filter policies". Operators that [`Choices`] does not
+//! cover are rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +16,9 @@ const LOOKUP_STEPS: usize = 64;
 /// Steps to compare a value with one operand.
 const COMPARISON_STEPS: usize = 8;
 
-/// Bytes of a message attribute's name.
+/// Maximum length of a message attribute name.
 const ATTRIBUTE_NAME_BYTES: usize = 256;
-/// Characters of a key that an error quotes.
+/// Maximum characters of a key quoted in an error.
 const QUOTED_KEY_CHARS: usize = 100;
 
 const OPERATORS: &str = "the operators are prefix, suffix, equals-ignore-case, anything-but, numeric and exists, \
@@ -31,7 +31,7 @@ const NESTED: &str = "nested keys need the FilterPolicyScope MessageBody. Set th
 #[derive(Clone, Debug, PartialEq)]
 pub struct FilterPolicy(Vec<(String, Choices)>);
 
-/// The part of a key that is still to be followed, and the choices for the field at its end.
+/// The remaining part of a key path, and the alternatives for the field that it leads to.
 type Condition<'p> = (Option<&'p str>, &'p Choices);
 
 /// The alternatives for one field, grouped by operator so that exact values take one lookup.
@@ -149,7 +149,7 @@ impl FilterPolicy {
     /// Parses a new policy for the message body or the message attributes, rejecting one that can never match.
     ///
     /// # Errors
-    /// The cause, as the end of a sentence.
+    /// Returns the cause, phrased as the end of a sentence.
     pub fn parse(text: &str, filters_body: bool) -> Result<Self, String> {
         let Parser { conditions, mistake, .. } = Parser::parse(text, filters_body)?;
         mistake.map_or(Ok(Self(conditions)), Err)
@@ -160,10 +160,7 @@ impl FilterPolicy {
         Parser::parse(text, true).ok().map(|parser| Self(parser.conditions))
     }
 
-    /// Returns whether a receiver wants a message, by its text or by its attributes.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
+    /// Returns whether a message's body or attributes match the policy.
     pub fn wants(&self, text: &NoticeText, filters_body: bool, steps: &Steps) -> Result<bool, OverBudget> {
         let conditions: Vec<_> = self.0.iter().map(|(key, choices)| (Some(key.as_str()), choices)).collect();
         if filters_body {

@@ -1,4 +1,4 @@
-//! The built-in metrics that are a value at a time. The leader measures them, and proposes those that have changed.
+//! Built-in gauge metrics. The leader measures them and proposes the values that have changed.
 
 use std::collections::BTreeMap;
 
@@ -8,31 +8,29 @@ use types::{Decimal, KeyId, Namespace, Timestamp};
 use crate::aggregation::{SECURITY, metric};
 use crate::api_names::NO_UNIT;
 
-/// A built-in gauge.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Gauge {
-    /// Secrets of a region, with replicas and those that are marked for deletion.
+    /// Secrets in a region, including replicas and those scheduled for deletion.
     SecretCount,
-    /// Cost of an account's present month so far, in a currency.
+    /// An account's month-to-date cost in this currency.
     EstimatedCharges(String),
-    /// Secrets of a region whose window of rotation has ended without one.
+    /// Secrets in a region whose rotation window closed without a rotation.
     RotationOverdue,
     /// Time until a key is destroyed.
     SecondsUntilKeyDeletion(KeyId),
-    /// Members of the cluster that wait to be unsealed.
+    /// Cluster members that are waiting to be unsealed.
     SealedNodes,
-    /// Audit records that a receiver of a node's trail lacks.
+    /// Audit records that a node has not yet delivered to an audit sink.
     AuditSinkLag,
     /// Deliveries made without applying the filter policy, because it exceeded its step budget.
     UnfilteredMessages,
     /// Deliveries whose first attempt failed, and that will be retried.
     DelayedMessages,
-    /// Deliveries that were rejected by the receiver or given up.
+    /// Deliveries that the receiver rejected or that were abandoned.
     UndeliveredMessages,
 }
 
 impl Gauge {
-    /// The metric.
     pub fn metric(&self) -> Metric {
         match self {
             Self::SecretCount => {
@@ -60,14 +58,14 @@ impl Gauge {
         }
     }
 
-    /// A single reading, of a gauge that each node has by itself.
+    /// Returns one sample of a per-node gauge.
     pub fn reading(&self, home: Namespace, value: u64, now: Timestamp) -> Datum {
         let point = Point::of(now, value.into(), 1);
         Datum { home, metric: self.metric(), unit: NO_UNIT.into(), kind: SeriesKind::Counter, is_fine: false, point }
     }
 }
 
-/// The values of gauges at one time.
+/// A snapshot of gauge values.
 #[derive(Debug, Default)]
 pub struct Gauges {
     values: BTreeMap<(Namespace, Metric), Decimal>,
@@ -76,14 +74,14 @@ pub struct Gauges {
 }
 
 impl Gauges {
-    /// Notes all values that the gauges of one name have. A gauge of that name without a value falls to 0, and one of a
-    /// key ends.
+    /// Records all values of the gauges with this name. An existing gauge that gets no value drops to 0, except that a
+    /// per-key gauge stops reporting.
     pub fn measure(&mut self, name: &'static str, values: impl IntoIterator<Item = (Namespace, Gauge, Decimal)>) {
         self.measured.push(name);
         self.values.extend(values.into_iter().map(|(home, gauge, value)| ((home, gauge.metric()), value)));
     }
 
-    /// The points of the gauges that have another value in a state. Those of one account stand together.
+    /// Returns data points for the gauges whose value differs from that in `state`, grouped by account.
     pub fn changes(self, state: &State, now: Timestamp) -> Vec<Datum> {
         let all = state.monitoring();
         let mut next: BTreeMap<_, _> = self.values.into_iter().map(|(key, value)| (key, Some(value))).collect();

@@ -1,16 +1,17 @@
-//! The meaning of metrics, alarms, filters and usage. It reads a state and says what follows from it; `service` does
-//! that. There is no clock, socket or task in here.
+//! CloudWatch logic: metrics, alarms, metric filters and usage reports.
+//!
+//! This crate computes results from the replicated state, and the `service` crate acts on them. It does no I/O, reads
+//! no clock and spawns no tasks.
 //!
 //! ```text
-//! audit trail -> aggregation -> points -> statistics -> alarm_evaluation -> state_change -> messages of topics
-//!                  |                                    alarm_rule       ->
-//!                  `----------> usage  -> usage_report
+//! audit trail -> tally -> stored data points -> statistics -> evaluation -> state change -> topic messages
+//!                  |                                          rule       ->
+//!                  `----> stored usage       -> report
 //! ```
 //!
-//! Tenants write the patterns, rules and policies, so every matcher and graph walk takes a [`types::Steps`] budget and
-//! fails with [`OverBudget`]. The parsers are linear in their input, whose size the caller limits.
-
-#![warn(missing_docs)]
+//! Patterns, rules and policies are written by tenants, so every matcher and graph traversal takes a [`types::Steps`]
+//! budget and fails with [`OverBudget`] when it runs out. The parsers run in linear time, and the caller limits their
+//! input size.
 
 mod aggregation;
 mod alarm_check;

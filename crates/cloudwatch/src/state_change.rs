@@ -1,6 +1,6 @@
-//! All that is told of a change of an alarm: the entry of its history, and the message to its topics.
+//! Formats an alarm's state change as a history item and as a notification for its topics.
 //!
-//! Source: messages and entries recorded from AWS.
+//! Source: notifications and history items recorded from AWS.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -13,22 +13,21 @@ use types::Timestamp;
 
 use crate::api_names::{COMPARISONS, MISSING_DATA, long_name, with_offset, word_of};
 
-/// Characters of an alarm's name in a subject, which has 100 at most.
+/// Maximum characters of an alarm name in a subject, which is limited to 100.
 const NAME_IN_SUBJECT: usize = 48;
 
-/// A state that an alarm is to have.
+/// The next state of an alarm.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewState {
-    /// The state.
     pub value: AlarmState,
-    /// The reason, for people.
+    /// The human-readable reason.
     pub reason: String,
-    /// The reason in JSON.
+    /// The machine-readable reason, in JSON.
     pub data: Option<String>,
 }
 
 impl NewState {
-    /// The edit that gives an alarm this state. `message_id` is drawn by the caller.
+    /// Returns the edit that moves an alarm to this state. The caller generates `message_id`.
     pub fn edit(self, alarm: &Alarm, message_id: String, now: Timestamp, decisions: Vec<PublishDecision>) -> AlarmEdit {
         let told = |value: AlarmState, reason: &str, data: Option<&str>| {
             let mut state = json!({ "stateValue": value.name(), "stateReason": reason });
@@ -116,7 +115,7 @@ impl NewState {
     }
 }
 
-/// The message of an alarm as the text of an e-mail; `None` for any other message.
+/// Renders an alarm notification as email text. Returns `None` for any other message.
 pub fn for_people(message: &str) -> Option<String> {
     let message: Value = serde_json::from_str(message).ok()?;
     let text = |pointer: &str| message.pointer(pointer).and_then(Value::as_str);

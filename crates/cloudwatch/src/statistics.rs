@@ -1,4 +1,4 @@
-//! Statistics of a metric, period by period.
+//! Per-period statistics of a metric.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,33 +11,28 @@ use crate::budget::{OverBudget, charge};
 use crate::decimal::float;
 
 const MINUTE_MS: u64 = 60_000;
-/// Different values that a period keeps for percentiles.
+/// Maximum number of distinct values that a period retains for percentiles.
 const VALUES_PER_PERIOD: usize = 2_000;
-/// Steps to add a point to its period, and to merge one of its distinct values.
+/// Cost of adding a point to its period, and of merging one of its distinct values.
 const POINT_STEPS: usize = 128;
 const MERGE_STEPS: usize = 16;
-/// Steps to convert a decimal into a float.
+/// Cost of converting a decimal to a float.
 const FLOAT_STEPS: usize = 256;
 
-/// A number that stands for all values of a period.
+/// An aggregate of all values in a period.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Statistic {
-    /// The number of the values.
     SampleCount,
-    /// The mean.
     Average,
-    /// The sum.
     Sum,
-    /// The least one.
     Minimum,
-    /// The greatest one.
     Maximum,
-    /// The least one that so many percent of them do not exceed.
+    /// The smallest value that is greater than or equal to this percentage of the values.
     Percentile(f64),
 }
 
 impl Statistic {
-    /// The statistics that have a name.
+    /// All statistics except percentiles, by API name.
     pub const NAMED: [(&'static str, Self); 5] = [
         ("SampleCount", Self::SampleCount),
         ("Average", Self::Average),
@@ -46,7 +41,7 @@ impl Statistic {
         ("Maximum", Self::Maximum),
     ];
 
-    /// Reads a name, or a percentile from `p0` to `p100`.
+    /// Parses a statistic name, or a percentile from `p0` to `p100`.
     pub fn parse(text: &str) -> Option<Self> {
         let named = Self::NAMED.iter().find(|(name, _)| *name == text).map(|(_, statistic)| *statistic);
         named.or_else(|| {
@@ -60,10 +55,7 @@ impl Statistic {
         matches!(self, Self::Percentile(_))
     }
 
-    /// The statistic of a period; `None` for a percentile of values that are not known any more.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
+    /// Computes the statistic for a period. Returns `None` for a percentile if the individual values were not retained.
     pub fn of(self, point: &Point, steps: &Steps) -> Result<Option<f64>, OverBudget> {
         let values = if self.is_percentile() { point.values.len() } else { 0 };
         charge(steps, FLOAT_STEPS * (2 + values))?;
@@ -98,7 +90,7 @@ impl fmt::Display for Statistic {
     }
 }
 
-/// The series of a metric in the order of their units: the one of `unit`, or all.
+/// Returns the series of a metric, sorted by unit. If `unit` is given, returns only the series with that unit.
 pub fn series_of<'a>(
     all: &'a Monitoring,
     home: &Namespace,
@@ -110,11 +102,10 @@ pub fn series_of<'a>(
     of_metric.filter(|series| unit.is_none_or(|unit| *series.unit == *unit)).collect()
 }
 
-/// The periods of a series that have data, oldest first. The first period begins at the start of `range`, and a gauge
-/// has values up to `now`. Merging distinct values dominates the cost, so they are kept only `for_percentiles`.
+/// Returns the periods of a series that have data, oldest first.
 ///
-/// # Errors
-/// [`OverBudget`].
+/// The first period starts at the start of `range`. A gauge has values up to `now`. Merging distinct values dominates
+/// the cost, so they are retained only if `for_percentiles` is set.
 pub fn periods(
     all: &Monitoring,
     series: &Series,
@@ -138,7 +129,7 @@ pub fn periods(
         periods.entry(start).and_modify(|period| period.add_keeping(&point, most_values)).or_insert(point);
         Ok::<(), OverBudget>(())
     };
-    // Finding the first point scans one stored record of each tier.
+    // Finding the first point scans one state record per tier.
     charge(steps, 32 * POINT_STEPS)?;
     if series.kind != SeriesKind::Gauge {
         all.points(series.uid, from, until).try_for_each(add)?;
@@ -151,7 +142,7 @@ pub fn periods(
     let last = until.min(now.next()).as_millis();
     let ends = changes.iter().skip(1).map(|next| next.at.as_millis().min(last)).chain([last]);
     for (point, end) in changes.iter().zip(ends).filter(|(point, _)| point.count > Decimal::ZERO) {
-        // The value counts once for each minute that begins while it holds.
+        // The value counts once for each minute that starts while it is in effect.
         let mut minute = point.at.max(from).as_millis().next_multiple_of(MINUTE_MS);
         while minute < end {
             let at = Timestamp::from_millis(minute);

@@ -1,4 +1,4 @@
-//! The cost of a month. All sums are whole numbers, and each line is rounded once, to millionths.
+//! Monthly cost reports. All sums use integer arithmetic, and each line is rounded once, to six decimal places.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,25 +7,21 @@ use std::sync::Arc;
 use state::{State, UsageAmounts, UsageGroup, UsageRow};
 use types::{AccountId, Decimal, Month, Region, Timestamp, limits};
 
-/// Lines of a report beyond which further groups share one.
+/// Number of report lines after which further groups are merged into one.
 const LINES: usize = 10_000;
-/// A millionth, in the parts of a [`Decimal`].
+/// One millionth, in the internal units of a [`Decimal`].
 const MILLIONTH: i128 = 1_000_000;
 
-/// Prices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prices {
-    /// Name of the currency.
     pub currency: String,
-    /// Price of one secret for a whole month.
+    /// Price of storing one secret for a full month.
     pub secret_month: Decimal,
-    /// Price of 10,000 calls.
     pub ten_thousand_calls: Decimal,
-    /// The kind of the free trial.
     pub trial: TrialKind,
 }
 
-/// The prices of AWS Secrets Manager.
+/// AWS Secrets Manager's prices.
 impl Default for Prices {
     fn default() -> Self {
         let cents = |cents: i128| Decimal::from_parts(cents * 10_000 * MILLIONTH);
@@ -38,32 +34,29 @@ impl Default for Prices {
     }
 }
 
-/// The time in which storage costs nothing.
+/// The free trial period, during which storage is not charged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrialKind {
     /// The first 30 days of each secret.
     PerSecret,
-    /// The 30 days from the first secret of an account.
+    /// The first 30 days after an account creates its first secret.
     PerAccount,
-    /// There is none.
+    /// No free trial.
     None,
 }
 
-/// Ways of grouping a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupBy {
-    /// By account.
     Account,
-    /// By region.
     Region,
-    /// Calls by user or role; storage has none.
+    /// Groups calls by user or role. Storage has no principal.
     Principal,
-    /// By the value of the tag with this key.
+    /// Groups by the value of the tag with this key.
     Tag(Arc<str>),
 }
 
 impl GroupBy {
-    /// Reads `account`, `region`, `principal` or `tag:KEY`.
+    /// Parses `account`, `region`, `principal` or `tag:KEY`.
     pub fn parse(text: &str) -> Option<Self> {
         match text {
             "account" => Some(Self::Account),
@@ -88,35 +81,30 @@ impl fmt::Display for GroupBy {
     }
 }
 
-/// The cost of a month.
+/// A monthly cost report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// The lines in the order of their groups and regions.
+    /// Sorted by group, then by region.
     pub lines: Vec<Line>,
-    /// The sum of all costs of the lines.
     pub total: Decimal,
 }
 
 /// The usage of one group in one region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// Name of the group; empty for usage without a principal or without the tag.
+    /// Empty for usage that has no principal or lacks the tag.
     pub group: Arc<str>,
-    /// The region.
     pub region: Region,
-    /// Time of storage, in months of one secret.
+    /// Storage used, in secret-months.
     pub secret_months: Decimal,
-    /// The part of it after the trial.
+    /// The part of `secret_months` after the free trial.
     pub charged_secret_months: Decimal,
-    /// The cost of that part.
     pub secrets_cost: Decimal,
-    /// Number of the calls.
     pub calls: u64,
-    /// The cost of the calls.
     pub calls_cost: Decimal,
 }
 
-/// The report of a month up to `now`, for one account or for all. It looks at every secret.
+/// Builds the report for `month` up to `now`, for one account or for all. Scans every secret.
 pub fn report(
     state: &State,
     only: Option<AccountId>,
@@ -132,7 +120,7 @@ pub fn report(
         GroupBy::Tag(key) => Some(UsageGroup::Tag(key.clone())),
     };
     let mut sums = Sums::default();
-    // Each account's usage that has no row of the wanted group.
+    // Per account and region, the usage not covered by a row of the requested group.
     let mut rests: BTreeMap<(AccountId, Region), UsageAmounts> = BTreeMap::new();
     let mut grouped = BTreeSet::new();
     for usage in state.monitoring().usage_of(month).filter(|usage| is_wanted(usage.account)) {
@@ -141,7 +129,7 @@ pub fn report(
             if usage.group == UsageGroup::All {
                 rest.add(row.amounts);
             } else if Some(&usage.group) == group.as_ref() {
-                // The rows of all usage come first.
+                // The `UsageGroup::All` rows come first, so the total has already been added.
                 *rest = rest.without(row.amounts);
                 sums.add(row.name.clone(), &row.region, row.amounts);
                 grouped.insert(usage.account);
@@ -208,7 +196,7 @@ fn line((group, region): (Arc<str>, Region), amounts: UsageAmounts, month: Month
     }
 }
 
-/// `price * part / whole`, rounded to millionths.
+/// Returns `price * part / whole`, rounded to six decimal places.
 fn share(price: Decimal, part: u64, whole: u64) -> Decimal {
     let divisor = i128::from(whole) * MILLIONTH;
     Decimal::from_parts(price.times(part).parts().saturating_add(divisor / 2) / divisor * MILLIONTH)

@@ -12,7 +12,7 @@ use cli::{Binary, ServerArgs};
 use server::{CheckReport, Options, Outcome};
 
 fn main() -> ExitCode {
-    // Every command may hold a key: of the operator's directory, a share, a value.
+    // Any command may handle secrets: an operator key, an unseal share or a secret value.
     server::hardening::process(env!("CARGO_PKG_NAME"));
     cli::run(&Binary {
         server: run_server,

@@ -1,4 +1,4 @@
-//! The configuration of a replica and of openraft.
+//! Replica and openraft configuration.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,82 +11,75 @@ use openraft::SnapshotPolicy;
 use state::Levels;
 use types::{ClusterId, NodeId, Timestamp};
 
-/// Entries in one append message; bytes are bounded by [`types::limits::APPEND_BYTES`].
+/// Maximum entries per append message. The size is limited by [`types::limits::APPEND_BYTES`].
 const ENTRIES_PER_APPEND: u64 = 1_024;
-/// Entries that a learner may be behind when it is made a voter.
+/// Maximum number of entries by which a learner may lag when it is promoted to voter.
 const LEARNER_LAG: u64 = 1_000;
 
-/// The leader's clock, which stamps commands.
+/// The wall clock that the leader uses to timestamp commands.
 pub trait Clock: Send + Sync {
-    /// Milliseconds since the epoch, now.
+    /// Returns the current time in milliseconds since the Unix epoch.
     fn now(&self) -> Timestamp;
 }
 
-/// The work of the node on its keys that the cluster asks for.
+/// Operations on the node's local key material that consensus depends on.
 pub trait Custody: Send + Sync {
-    /// Takes a keyring that came through the log: into the node's file, durably, then its terms into the barrier.
-    /// Taking the same keyring again is harmless.
+    /// Durably writes a replicated keyring to the node's keyring file, then loads its key terms into the encryption
+    /// barrier. Idempotent.
     ///
     /// # Errors
-    /// When it cannot be written, or its terms cannot be opened with those that are here. The node ends then.
+    /// Fails if the file cannot be written or the terms cannot be decrypted with those already held. The node then
+    /// exits.
     fn keep(&self, keyring: &state::Keyring) -> io::Result<()>;
 
-    /// The keyring of the node's file, which is that of the cluster for as long as none has come through the log.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
+    /// Reads the node's keyring file, which is the cluster's keyring until one has been replicated through the log.
     fn first_keyring(&self) -> io::Result<storage::Keyring>;
 
-    /// Writes down, durably, that a checkpoint may be sealed under the newest barrier term. It is called before each
-    /// checkpoint and after it, since a new term may have come meanwhile.
+    /// Durably records that a checkpoint may be encrypted under the newest barrier key term. Called both before and
+    /// after each checkpoint, because a new term may arrive in between.
     ///
     /// # Errors
-    /// When it cannot be written down. No checkpoint is written then.
+    /// If this fails, no checkpoint is written.
     fn seals_checkpoint(&self) -> io::Result<()>;
 
-    /// The oldest barrier term that other files of the node are sealed under, after those that can be were sealed under
-    /// the newest one. `None` where there are no such files.
+    /// Re-encrypts the node's other files under the newest barrier key term where possible, and returns the oldest term
+    /// that they still use. Returns `None` if there are no such files.
     ///
     /// # Errors
-    /// The oldest term is not known. Older terms stay then.
+    /// Fails if the oldest term cannot be determined. Older terms are then retained.
     fn renew_other_files(&self) -> io::Result<Option<u32>> {
         Ok(None)
     }
 
-    /// Marks the node as sealed, durably, and has it end its work.
-    ///
-    /// # Errors
-    /// When that cannot be written down; nothing has changed then.
+    /// Durably marks the node as sealed and makes it stop serving. On failure, nothing changes.
     fn seal(&self) -> io::Result<()>;
 
-    /// Returns whether peers that are sealed may be given the terms.
+    /// Returns whether this node may send the barrier key terms to sealed peers.
     fn gives_terms(&self) -> bool;
 
-    /// Writes down, durably, that a peer is about to be given the terms; false when it has had them too often of late.
-    ///
-    /// # Errors
-    /// When it cannot be written down.
+    /// Durably records that the barrier key terms are about to be sent to a peer. Returns `false` if the peer has
+    /// received them too often recently.
     fn record_transfer(&self, to: NodeId, address: SocketAddr) -> io::Result<bool>;
 }
 
-/// Raft's intervals.
+/// Raft heartbeat interval and election timeouts.
 ///
-/// A follower that hears nothing stands for election after `election_max`, during which it holds its leader to be
-/// alive, and then a time drawn between the two bounds. With the defaults that is 1.2 to 1.6 seconds after the last
-/// heartbeat, so a cluster of three has a new leader within two seconds of a kill, and a leader has to be silent for
-/// seven heartbeats before it is doubted. Where round trips are long, all of them are stretched.
+/// A follower that receives no heartbeats assumes that its leader is alive for `election_max`, waits a further random
+/// time between the two bounds, and then starts an election. With the defaults this happens 1.2 to 1.6 seconds after
+/// the last heartbeat, so a three-node cluster has a new leader within two seconds of a crash, and a leader must miss
+/// seven heartbeats before it is challenged. All intervals are scaled up when round trips are long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// The leader's heartbeat interval.
     pub heartbeat: Duration,
-    /// The shortest time that is drawn.
+    /// Lower bound of the randomized election timeout.
     pub election_min: Duration,
-    /// The longest, and the time that a leader is held to be alive after its last sign of life.
+    /// Upper bound of the randomized election timeout, and how long a leader is assumed to be alive after its last
+    /// message.
     pub election_max: Duration,
 }
 
 impl Timing {
-    /// Intervals in proportion to a heartbeat.
+    /// Derives the election timeouts from the heartbeat interval.
     pub fn of_heartbeat(heartbeat: Duration) -> Self {
         Self { heartbeat, election_min: heartbeat * 8 / 3, election_max: heartbeat * 16 / 3 }
     }
@@ -98,16 +91,17 @@ impl Default for Timing {
     }
 }
 
-/// Times after which a node gives up on others.
+/// How long a node waits for its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
-    /// For a node that is to be added to answer at its address. It may be starting just now.
+    /// Wait for a node being added to respond at its address. It may still be starting.
     pub newcomer: Duration,
-    /// For signs of life of the others before one of them is removed. A new leader has heard nobody yet.
+    /// Wait for the remaining voters to respond before a node is removed. A new leader has not heard from any of them
+    /// yet.
     pub sign_of_life: Duration,
-    /// For the next leader to have nearly all of the log.
+    /// Wait for the target of a leadership transfer to nearly catch up with the log.
     pub successor: Duration,
-    /// For a quorum, in longest election time-outs: an election that goes well takes two.
+    /// Wait for a quorum, in multiples of the maximum election timeout. A successful election takes two.
     pub elections: u32,
 }
 
@@ -122,31 +116,25 @@ impl Default for Patience {
     }
 }
 
-/// The configuration of a replica.
 pub struct ReplicaConfig {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// This node.
     pub node: NodeId,
-    /// The directory of log and state; made if missing.
+    /// Directory for the log and state. Created if missing.
     pub data_dir: PathBuf,
-    /// Addresses that replace those of the membership when peers are dialled.
+    /// Addresses to dial instead of those in the membership.
     pub dial: BTreeMap<NodeId, String>,
-    /// Raft's intervals.
     pub timing: Timing,
-    /// The node's patience with others.
     pub patience: Patience,
-    /// Seals and opens what is written.
+    /// Encrypts and decrypts stored data.
     pub barrier: Arc<storage::Barrier>,
-    /// Connects to peers.
     pub dialer: net::tls::PeerDialer,
-    /// Stamps commands.
+    /// Timestamps commands.
     pub clock: Arc<dyn Clock>,
-    /// Keeps the keyring and seals the node.
+    /// Persists the keyring and seals the node.
     pub custody: Arc<dyn Custody>,
-    /// The version that `cluster status` shows.
+    /// The version shown by `cluster status`.
     pub version: &'static str,
-    /// The levels that the program knows.
+    /// The levels (cluster versions) that this binary supports.
     pub levels: Levels,
 }
 
@@ -164,11 +152,11 @@ pub(crate) fn raft_config(cluster: ClusterId, timing: Timing) -> Result<openraft
         election_timeout_min: ms(timing.election_min),
         election_timeout_max: ms(timing.election_max),
         enable_pre_vote: Some(true),
-        // A leader that restarts may have lost entries that it had appended and not flushed, and that its followers
-        // committed. Going on in the same term it would give their log ids to other entries.
+        // A restarted leader may have lost entries that it had appended but not flushed, and that its followers
+        // committed. Resuming the same term would reuse their log IDs for different entries.
         enable_leader_restore: Some(false),
         max_payload_entries: ENTRIES_PER_APPEND,
-        // `checkpoint` decides by bytes and age when checkpoints are taken and the log is purged.
+        // Our checkpoint task triggers checkpoints and log purges, based on size and age.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: LEARNER_LAG,
@@ -184,7 +172,7 @@ mod tests {
     #[test]
     fn the_default_intervals_elect_a_leader_within_two_seconds_and_with_pre_votes() {
         let timing = Timing::default();
-        // The vote itself takes a few round trips and one sync; a heartbeat may have just been due.
+        // The election itself takes a few round trips and one sync, and a heartbeat may have just been due.
         assert_eq!((timing.election_min.as_millis(), timing.election_max.as_millis()), (400, 800));
         assert!(timing.election_max * 2 + timing.heartbeat < Duration::from_secs(2));
         let config = raft_config(ClusterId([1; 16]), timing).unwrap();

@@ -1,17 +1,17 @@
-//! Consensus: a [`Replica`] of the state, kept by openraft.
+//! Raft consensus: a [`Replica`] of the state, built on openraft.
 //!
-//! This is the only crate that names openraft. It owns both halves of the peer protocol, the adapters to the log and
-//! the state, the forwarding of proposals to the leader and the read barrier. It offers the rest of the program little:
-//! [`Replica::propose`], [`Replica::read_barrier`], membership, and status. The meaning of a command is decided in
-//! `state`; the permission to propose it, in `service`.
+//! This is the only crate that depends on openraft. It implements the client and server sides of the peer protocol, the
+//! log and state machine adapters, proposal forwarding and the read barrier. Its interface is small:
+//! [`Replica::propose`], [`Replica::read_barrier`], membership and status. The `state` crate defines what a command
+//! does, and the `service` crate decides who may propose it.
 //!
-//! # Decisions
-//! * openraft is pinned to one version. 0.9 syncs once per write; 0.10 batches. An upgrade is a change of its own: it
-//!   must pass the conformance suites and open an old data directory. `wire.rs` guards against a replication race that
-//!   the pinned version has and 0.10.2 fixes.
-//! * A removed node is a learner first, so that it knows that it may not stand for election. The leader hands over
-//!   before it is removed (`membership.rs`).
-//! * Nothing rests on a lease. A read that allows one is served like every other (`reads.rs`).
+//! # Design decisions
+//! * openraft is pinned to an exact version. 0.9 syncs once per write, whereas 0.10 batches. Upgrade it in a separate
+//!   change, which must pass the conformance suites and open an old data directory. The wire conversions guard against
+//!   a replication race that exists in the pinned version and is fixed in 0.10.2.
+//! * A node is demoted to learner before it is removed, so that it knows not to start elections. A leader transfers
+//!   leadership before it is removed.
+//! * Nothing depends on a leader lease. Reads that would allow one are served like any other.
 
 mod config;
 mod data_dir;

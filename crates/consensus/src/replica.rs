@@ -1,4 +1,4 @@
-//! One node's replica: what the rest of the node sees of consensus.
+//! The replica: the interface between consensus and the rest of the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -39,52 +39,49 @@ use crate::status;
 use crate::write::forward::{self, Forward};
 use crate::write::propose::{InFlight, ProposeError, Receipt};
 
-/// Time that a node waits to catch up with the cluster before it looks whether it is stopping.
+/// Timeout for one attempt to catch up with the cluster, after which the node checks whether it is stopping.
 const CATCH_UP_ATTEMPT: Duration = Duration::from_secs(1);
-/// Pause between two such attempts: a node that was not added yet fails at once.
+/// Delay between attempts, which fail immediately on a node that has not been added yet.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
-/// A replica that did not start.
+/// Why a replica failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The data directory is another node's, or lacks what it once had.
+    /// The data directory belongs to another node or has lost data.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
-    /// The log is unreadable, damaged, or another node's.
+    /// The log is unreadable, corrupt, or belongs to another node.
     #[error("the log cannot be opened")]
     Log(#[source] storage::log::LogError),
-    /// The checkpoints are unreadable, damaged, or another node's.
+    /// The checkpoints are unreadable, corrupt, or belong to another node.
     #[error("the state store cannot be opened")]
     State(#[source] storage::StateStoreError),
-    /// The log was purged beyond the checkpoint: the state store is not the one that belongs to it, or is gone.
+    /// The log was purged past the checkpoint, so the state store is missing or does not belong to this log.
     #[error("the log begins after entry {purged}, and the state ends at {checkpoint:?}")]
     Gap {
-        /// The last entry that the log does not have any more.
+        /// The last purged log index.
         purged: u64,
-        /// The last entry in the checkpoint, if there is one.
+        /// The checkpoint's log index, if there is one.
         checkpoint: Option<u64>,
     },
-    /// A file operation failed.
     #[error("the data directory cannot be used")]
     Io(#[from] io::Error),
-    /// The intervals do not fit each other.
+    /// The heartbeat interval and election timeouts are inconsistent.
     #[error("the intervals of raft: {0}")]
     Timing(String),
-    /// Raft found the log and the state at odds, or an entry that cannot be read.
+    /// Raft found the log and state inconsistent, or could not read an entry.
     #[error("raft did not start: {0}")]
     Raft(String),
 }
 
-/// The size of the log, and of its pieces.
+/// Log size and retention settings.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tuning {
-    /// Sizes of the log.
     pub log: LogOptions,
-    /// The times of checkpoints, and the part of the log that stays behind them.
     pub retention: Retention,
 }
 
-/// A handle on this node's replica; clones share it.
+/// A shared handle to this node's replica.
 #[derive(Clone)]
 pub struct Replica {
     pub(crate) inner: Arc<Inner>,
@@ -99,7 +96,7 @@ pub(crate) struct Inner {
     pub(crate) log: Arc<dyn LogStore>,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) retention: Retention,
-    /// One compaction at a time.
+    /// Held during a compaction.
     pub(crate) compacting: tokio::sync::Mutex<()>,
     pub(crate) codec: LogCodec,
     pub(crate) peers: Arc<Peers>,
@@ -113,35 +110,35 @@ pub(crate) struct Inner {
     pub(crate) custody: Arc<dyn Custody>,
     pub(crate) version: &'static str,
     pub(crate) level: Arc<DataLevel>,
-    /// A peer that was not heard for so long is not counted upon.
+    /// A peer counts as unavailable after this long without a response.
     pub(crate) silence: Duration,
     pub(crate) patience: Patience,
-    /// True once this node has caught up with the cluster since its start.
+    /// Whether this node has caught up with the cluster since it started.
     pub(crate) caught_up: AtomicBool,
-    /// True if this node is about to end, so that no leader hands over to it.
+    /// Set during shutdown, so that no leader transfers leadership to this node.
     pub(crate) stopping: AtomicBool,
-    /// True once a leader was seen that lacks entries which were applied here; it is told once.
+    /// Set after seeing a leader that lacks locally applied entries, so that this is logged only once.
     pub(crate) outlived: AtomicBool,
-    /// One for each heartbeat that may be answered early, see [`EARLY_ANSWERS`].
+    /// One permit per heartbeat that may be acknowledged early. See [`EARLY_ANSWERS`].
     pub(crate) early_answers: Arc<Semaphore>,
-    /// Held while this node hands its leadership over.
+    /// Held while this node transfers its leadership.
     pub(crate) handing_over: tokio::sync::Mutex<()>,
-    /// Held while a change of the membership is computed and made.
+    /// Held while a membership change is computed and applied.
     pub(crate) changing: tokio::sync::Mutex<()>,
     pub(crate) barrier: Arc<Barrier>,
-    /// The directory for received snapshots, one at a time.
+    /// Directory for incoming snapshots, which are received one at a time.
     pub(crate) incoming: PathBuf,
     pub(crate) receiving: tokio::sync::Mutex<()>,
-    /// One for each backup that this node may make at once.
+    /// Limits concurrent backups.
     pub(crate) backups: Arc<Semaphore>,
     pub(crate) remembered: Remembered,
     /// The audit trail, once it is open.
     pub(crate) trail: OnceLock<Arc<dyn TrailSource>>,
-    /// Learns of purges, once there is a service.
+    /// The purge callback, set once the service has started.
     pub(crate) purge_witness: OnceLock<purge::Witness>,
-    /// A member of the life before this one which still serves, as this node found it last.
+    /// Client address of a member of the previous epoch that was still serving at the last check.
     pub(crate) rival: Mutex<Option<String>>,
-    /// Time of the last command that the data directory knew when this node started.
+    /// Timestamp of the last command in the data directory when this node started.
     pub(crate) lived_until: Timestamp,
 }
 
@@ -152,10 +149,7 @@ impl std::fmt::Debug for Replica {
 }
 
 impl Replica {
-    /// Opens the log and the state, applies what is known to be committed, and starts Raft.
-    ///
-    /// # Errors
-    /// [`StartError`] names the part that refused.
+    /// Opens the log and state, applies the entries known to be committed, and starts Raft.
     pub async fn start(config: ReplicaConfig, tuning: Tuning) -> Result<Self, StartError> {
         let opened = tasks::blocking({
             let (data_dir, cluster, node, barrier, levels) =
@@ -186,7 +180,7 @@ impl Replica {
         let data = dir.id();
         let dir = Arc::new(Mutex::new(dir));
         let level = Arc::new(DataLevel::new(config.levels, dir.clone()));
-        // Raft passes errors on as text.
+        // openraft turns errors into strings, so recover the typed level error here.
         let by_level = || level.refused().map(|unknown| StartError::DataDir(unknown.into()));
         let machine = StateMachine::new(codec.clone(), state, loaded, config.custody.clone(), level.clone());
         let (machine, publisher, checkpoints) = machine.map_err(|error| by_level().unwrap_or(error.into()))?;
@@ -199,7 +193,7 @@ impl Replica {
             Raft::new(config.node, raft_config, Network(peers.clone()), Log::new(log.clone(), codec.clone()), machine);
         let failed = |error: String| by_level().unwrap_or(StartError::Raft(error));
         let raft = Box::pin(raft).await.map_err(|error| failed(error.to_string()))?;
-        // Raft reports its log and its members before it takes the first message.
+        // Wait for Raft to publish its log state and membership, which it does before handling its first message.
         raft.with_raft_state(|_| ()).await.map_err(|error| failed(error.to_string()))?;
         trust::begin(&publisher.current().state, &peers.tls);
 
@@ -265,42 +259,37 @@ impl Replica {
         Ok(Self { inner })
     }
 
-    /// The service for the peer port.
     pub fn peer_service(&self) -> PeerService {
         PeerService::new(self.inner.clone())
     }
 
-    /// This node's id.
     pub fn id(&self) -> NodeId {
         self.inner.id
     }
 
-    /// The cluster's id.
     pub fn cluster(&self) -> ClusterId {
         self.inner.cluster
     }
 
-    /// The version that this node runs.
     pub fn version(&self) -> &'static str {
         self.inner.version
     }
 
-    /// Waits until this node's state is at least what it was before it was stopped: a leader is known, and all of
-    /// this node's log that the leader has committed is applied. False when that did not happen in time.
+    /// Waits until this node's state is at least as recent as before it was stopped: a leader is known, and all
+    /// committed entries in the local log are applied. Returns `false` on timeout.
     ///
-    /// Linearizable reads do not need it; it is for readiness.
+    /// This is for readiness checks. Linearizable reads do not depend on it.
     pub async fn recovered(&self, timeout: Duration) -> bool {
         self.inner.raft.wait_for_recovery(Some(timeout)).await.is_ok()
     }
 
-    /// Returns whether this node has caught up with the cluster since it was started: its state has held every write
-    /// acknowledged until then.
+    /// Returns whether this node has caught up since it started, that is, whether its state has at some point contained
+    /// every write acknowledged up to then.
     pub fn has_caught_up(&self) -> bool {
         self.inner.caught_up.load(Ordering::Relaxed)
     }
 
-    /// Returns whether a quorum serves this node: false once it has found no leader that a quorum follows for some
-    /// elections.
+    /// Returns `false` once this node has been unable to reach a leader with a quorum for several election timeouts.
     pub fn has_quorum(&self) -> bool {
         !self.inner.quorum.is_lost()
     }
@@ -308,105 +297,96 @@ impl Replica {
     /// Proposes a command and waits for its outcome.
     ///
     /// # Errors
-    /// [`ProposeError::Unavailable`]: nothing was appended. [`ProposeError::Unknown`]: it may be applied yet.
+    /// [`ProposeError::Unavailable`] means that nothing was appended. After [`ProposeError::Unknown`], the command may
+    /// still be applied.
     pub async fn propose(&self, proposal: Proposal, deadline: Instant) -> Result<Receipt, ProposeError> {
         self.inner.propose(proposal, deadline).await
     }
 
-    /// Proposes a command of the cluster's own, which was decided on the state as this node has it now.
-    ///
-    /// # Errors
-    /// As [`Self::propose`].
+    /// Like [`Self::propose`], but for a system command that is based on the current local state.
     pub async fn propose_own(&self, command: Command, timeout: Duration) -> Result<Receipt, ProposeError> {
         let decided_at = self.inner.publisher.current().applied_index;
         self.inner.propose_own(command, decided_at, timeout).await
     }
 
-    /// The time upon which the clocks of a quorum agree with this node's, if it leads: for what a clock that is wrong
-    /// must not bring about.
+    /// Returns the time that this node and a quorum agree on, if this node is the leader. Use it for actions that a
+    /// wrong clock must not trigger.
     pub async fn agreed_time(&self) -> Option<Timestamp> {
         self.inner.agreed_time().await
     }
 
-    /// The state as this node has it now, which may be behind.
+    /// Returns the local state, which may be stale.
     pub fn local_state(&self) -> Arc<Published> {
         self.inner.publisher.current()
     }
 
-    /// The changes of identity, policy and keys on this node from now on, and what they have come to so far.
+    /// Subscribes to changes of identities, policies and keys on this node, starting with their current state.
     pub fn access_changes(&self) -> AccessChanges {
         self.inner.publisher.access_changes()
     }
 
-    /// A state that holds every write acknowledged before this call, on any node.
+    /// Returns a state that contains every write acknowledged by any node before this call.
     ///
     /// # Errors
-    /// [`NoQuorum`] when no read index could be had before the deadline.
+    /// Returns [`NoQuorum`] if no read index could be obtained before the deadline.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
         self.inner.read_barrier(deadline).await
     }
 
-    /// Makes this node the only member of a new cluster; nothing happens if it has members already.
-    ///
-    /// # Errors
-    /// When Raft refuses.
+    /// Makes this node the sole member of a new cluster. Does nothing if it already has a membership.
     pub async fn initialize(&self, member: Member) -> Result<(), MembershipError> {
         self.inner.initialize(member).await
     }
 
-    /// Adds a node and makes it a voter once it has caught up; the voters afterwards. Doing it again is harmless.
+    /// Adds a node and promotes it to voter once it has caught up. Returns the new set of voters. Idempotent.
     ///
     /// # Errors
-    /// Without a leader, when the id stands for another address, or when the node does not catch up.
+    /// Fails if there is no leader, the ID belongs to another address, or the node does not catch up.
     pub async fn add_node(&self, id: NodeId, member: Member) -> Result<BTreeSet<NodeId>, MembershipError> {
         Box::pin(self.inner.add_node(id, member)).await
     }
 
-    /// Takes a node out of the cluster for good; the voters afterwards. Doing it again is harmless. An id that was
-    /// never added is refused from then on, too.
+    /// Permanently removes a node and returns the new set of voters. Idempotent. Removing an ID that was never added
+    /// also bans it.
     ///
     /// # Errors
-    /// When the voters that would remain have no quorum of answering nodes, and without a
-    /// leader.
+    /// Fails if there is no leader, or if too few of the remaining voters respond to form a quorum.
     pub async fn remove_node(&self, id: NodeId) -> Result<BTreeSet<NodeId>, MembershipError> {
         Box::pin(self.inner.remove_node(id)).await
     }
 
-    /// Has the leader, whichever node that is, hand its leadership to a voter: `to`, or the one that is least behind.
-    /// Answers the leader afterwards.
+    /// Transfers leadership to `to`, or to the most up-to-date voter, and returns the new leader. Can be called on any
+    /// node.
     ///
     /// # Errors
-    /// Without a leader, and when no such voter takes over. [`TransferError::Unknown`]: it may yet take over.
+    /// Fails if there is no leader or no such voter takes over. After [`TransferError::Unknown`], the transfer may
+    /// still complete.
     pub async fn transfer_leader(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         Box::pin(self.inner.transfer_leader(to)).await
     }
 
-    /// Hands leadership to another voter if this node leads, before it is stopped, and tells leaders that they cannot
-    /// hand theirs over to this one. It takes some seconds at most, and ends as soon as no other node could lead.
+    /// Prepares for shutdown: transfers leadership if this node is the leader, and makes this node ineligible as a
+    /// transfer target. Takes a few seconds at most, and returns early if no other node can lead.
     pub async fn resign(&self) {
         self.inner.resign().await;
     }
 
-    /// All members with their addresses.
     pub fn members(&self) -> BTreeMap<NodeId, Member> {
         self.inner.members()
     }
 
-    /// Writes a checkpoint on this node and purges the log behind it; its log index.
-    ///
-    /// # Errors
-    /// When the node is stopping or it takes too long.
+    /// Writes a checkpoint on this node and purges the log behind it. Returns the checkpoint's log index.
     pub async fn checkpoint(&self) -> Result<u64, CheckpointError> {
         self.inner.checkpoint_now().await
     }
 
-    /// The digest of this node's state, with the log index that it shows.
+    /// Returns the applied index and digest of the local state.
     pub async fn digest(&self) -> (u64, [u8; 32]) {
         self.inner.digest().await
     }
 
-    /// Resolves when Raft or its storage has failed for good, when the cluster has a level that this program does not
-    /// know, or when the replica was stopped; the process must end then.
+    /// Resolves with the reason when Raft or its storage fails fatally, the cluster reaches a level that this binary
+    /// does not support, or the replica is stopped. The process must then exit.
     pub async fn failed(&self) -> String {
         tokio::select! {
             biased;
@@ -419,7 +399,7 @@ impl Replica {
         }
     }
 
-    /// Stops Raft and waits for a checkpoint that is being written; what is acknowledged is durable already.
+    /// Stops Raft and waits for any checkpoint in progress. Acknowledged writes are already durable.
     pub async fn stop(&self) {
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::warn!(%error, "raft did not stop cleanly");
@@ -428,8 +408,8 @@ impl Replica {
     }
 }
 
-/// Reads until a read succeeds, so that a node without requests notices too that it has caught up. openraft's own
-/// recovery ends earlier: when the node has again the entries that it had before it stopped.
+/// Retries a linearizable read until it succeeds, so that an idle node also notices when it has caught up. openraft's
+/// own recovery finishes earlier, as soon as the node has the entries that it had before it stopped.
 async fn notice_catching_up(inner: Weak<Inner>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
         if inner.abreast(Instant::now() + CATCH_UP_ATTEMPT).await.is_ok() {
@@ -441,24 +421,23 @@ async fn notice_catching_up(inner: Weak<Inner>) {
 }
 
 impl Inner {
-    /// Returns whether Raft runs no more.
     pub(crate) fn has_stopped(&self) -> bool {
         self.raft.metrics().borrow_watched().running_state.is_err()
     }
 
-    /// Resolves when Raft runs no more.
+    /// Resolves when Raft has stopped.
     async fn stopped(&self) {
-        // These metrics end with Raft, and do not change with each entry as the others do.
+        // The server metrics close when Raft stops and, unlike the full metrics, do not change with every entry.
         let mut server = self.server.clone();
         while !self.has_stopped() && server.changed().await.is_ok() {}
     }
 
-    /// The leader that this node knows.
+    /// Returns the leader known to this node.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         self.server.borrow_watched().current_leader
     }
 
-    /// A client for a member; `None` when it is not one or has an address that cannot be dialled.
+    /// Returns a client for node `id`, or `None` if it is not a member or its address cannot be dialled.
     pub(crate) fn peer_client(&self, id: NodeId, traffic: Traffic) -> Option<PeerClient> {
         let server = self.server.borrow_watched();
         let node = server.membership_config.get_node(&id)?;
@@ -472,7 +451,7 @@ impl Inner {
     }
 }
 
-/// The stores of a replica on disk.
+/// A replica's on-disk stores.
 pub(crate) struct Stores {
     pub(crate) dir: DataDir,
     pub(crate) log: Arc<dyn LogStore>,

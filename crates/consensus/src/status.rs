@@ -1,4 +1,4 @@
-//! The status of a node and of its peers, for the cluster commands.
+//! Status of this node and its peers, for the cluster commands.
 
 use std::io;
 use std::time::Duration;
@@ -17,102 +17,82 @@ use crate::raft::type_config::{LogId, ServerMetrics};
 use crate::raft::wire;
 use crate::replica::{Inner, Replica};
 
-/// Time for a peer to answer a cluster command that does no work.
+/// Timeout for lightweight peer RPCs.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time for a peer to bind itself to stay sealed.
+/// Timeout for a peer to persist that it is sealed.
 const SEAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for a peer to write a checkpoint or to compute a digest.
+/// Timeout for a peer to write a checkpoint or compute a digest.
 const LONG_COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A node's part in the cluster.
+/// A node's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Appends and replicates.
     Leader,
-    /// Follows a leader.
     Follower,
-    /// Stands for election.
     Candidate,
-    /// Follows without a vote.
+    /// Replicates the log but does not vote.
     Learner,
 }
 
-/// The status of this node, as it knows it.
+/// A node's view of its own status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LocalStatus {
-    /// The part.
     pub role: Role,
-    /// The term.
+    /// The Raft term.
     pub term: u64,
-    /// The last entry of its log.
+    /// The index of the last log entry.
     pub last_log: u64,
-    /// The last entry that it knows to be committed.
+    /// The last index known to be committed.
     pub committed: u64,
-    /// The last entry in its state.
+    /// The last applied index.
     pub applied: u64,
-    /// The last entry in its checkpoint.
+    /// The index of the last checkpoint.
     pub checkpoint: u64,
-    /// The leader that it knows; `None` without a quorum.
+    /// The known leader, or `None` without a quorum.
     pub leader: Option<NodeId>,
-    /// Value of [`Replica::has_quorum`].
+    /// See [`Replica::has_quorum`].
     pub quorum: bool,
-    /// The levels of its program and its data.
     pub levels: LevelReport,
-    /// The last digest for the comparison with other members.
+    /// The latest state digest, for comparison with other members.
     pub digest: Option<HourlyDigest>,
 }
 
-/// The status of a peer, as the peer reports it.
+/// A peer's self-reported status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
-    /// The same as the peer's own [`Replica::status`].
+    /// The peer's own [`Replica::status`].
     pub status: LocalStatus,
-    /// The version that it runs.
     pub version: String,
-    /// True if the peer waits to be unsealed; its status tells nothing then.
+    /// Whether the peer is waiting to be unsealed. If so, `status` is meaningless.
     pub sealed: bool,
 }
 
-/// A peer that did not do what it was asked for.
+/// Why a request to a peer failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PeerError {
-    /// The node is not a member.
     #[error("node {0} is not a member")]
     NotAMember(NodeId),
-    /// The peer says that the asking node was removed from the cluster.
     #[error("node {0} says that this node was removed from the cluster")]
     RemovedHere(NodeId),
-    /// The peer could not be reached, or the answer did not come in time.
+    /// The peer was unreachable or timed out.
     #[error("node {0} does not answer")]
     NoAnswer(NodeId),
-    /// The peer refused or failed.
+    /// The peer returned an error.
     #[error("node {id}: {why}")]
-    Failed {
-        /// The peer.
-        id: NodeId,
-        /// The message of the peer.
-        why: String,
-    },
+    Failed { id: NodeId, why: String },
 }
 
 impl Replica {
-    /// The status of this node.
     pub fn status(&self) -> LocalStatus {
         self.inner.status()
     }
 
-    /// The status of a peer, as the peer reports it.
-    ///
-    /// # Errors
-    /// [`PeerError`] when it does not answer within a second.
+    /// Fetches a peer's status, with a timeout of one second.
     pub async fn peer_status(&self, id: NodeId) -> Result<PeerStatus, PeerError> {
         self.inner.peer_status_of(id).await
     }
 
-    /// Writes a checkpoint on a peer; its log index.
-    ///
-    /// # Errors
-    /// [`PeerError`] with what the peer says, or that it does not answer.
+    /// Writes a checkpoint on a peer and returns its log index.
     pub async fn peer_checkpoint(&self, id: NodeId) -> Result<u64, PeerError> {
         let response = self
             .inner
@@ -123,10 +103,7 @@ impl Replica {
         Ok(response.checkpoint)
     }
 
-    /// The digest of a peer's state, with the log index that it shows.
-    ///
-    /// # Errors
-    /// [`PeerError`] with what the peer says, or that it does not answer.
+    /// Returns the applied index and digest of a peer's state.
     pub async fn peer_digest(&self, id: NodeId) -> Result<(u64, [u8; 32]), PeerError> {
         let response = self
             .inner
@@ -139,7 +116,7 @@ impl Replica {
 }
 
 impl Replica {
-    /// Seals every member, this node last; what came of it on each. A node that is sealed does nothing any more, so the
+    /// Seals every member, this node last, and returns the result for each. Sealed nodes stop participating, so the
     /// cluster has no quorum afterwards.
     pub async fn seal_all(&self) -> Vec<(NodeId, Result<(), String>)> {
         let others = self.members().into_keys().filter(|id| *id != self.id()).map(|id| async move {
@@ -156,7 +133,7 @@ impl Replica {
     }
 }
 
-/// Logs changes of leader, term and members until Raft is gone.
+/// Logs changes of leader, Raft term and membership until Raft stops.
 pub(crate) async fn log_changes(mut server: ServerMetrics) {
     let mut logged = None;
     loop {
@@ -225,7 +202,7 @@ impl Inner {
                 Err(match status.code() {
                     _ if eviction::says_removed(&status) => PeerError::RemovedHere(id),
                     tonic::Code::Unavailable => PeerError::NoAnswer(id),
-                    // The connection broke under the request. An answer of the peer has no source.
+                    // The connection broke during the request. A status sent by the peer has no source error.
                     tonic::Code::Unknown | tonic::Code::Cancelled if std::error::Error::source(&status).is_some() => {
                         PeerError::NoAnswer(id)
                     }
@@ -240,7 +217,7 @@ impl Inner {
         let published = self.publisher.current();
         let index = published.applied_index;
         let digest = tasks::blocking(move || storage::digest(&published.state)).await;
-        // The task does not panic. It is cut off when the runtime ends, and then the answer is not needed.
+        // The task does not panic. It is cancelled only at runtime shutdown, when the result is no longer needed.
         (index, digest.unwrap_or_default())
     }
 }

@@ -1,4 +1,4 @@
-//! The stylesheet and the script. Their addresses have the hash of their content, so browsers keep them for good.
+//! Serves the stylesheet and the script. Their URLs contain a content hash, so browsers can cache them indefinitely.
 
 use std::sync::LazyLock;
 
@@ -12,12 +12,12 @@ const SCRIPT: &str = include_str!("../assets/console.js");
 static FOLDER: LazyLock<String> =
     LazyLock::new(|| format!("/assets/{}", hex::encode(&Sha256::digest([STYLE, SCRIPT].concat())[..8])));
 
-/// The path that `console.css` and `console.js` are under.
+/// Returns the URL prefix of `console.css` and `console.js`.
 pub(crate) fn folder() -> &'static str {
     &FOLDER
 }
 
-/// The file of a path, if it is one of these.
+/// Returns the response for `path` if it names an asset.
 pub(crate) fn answer(path: &str) -> Option<Response> {
     let (media_type, content) = match path.strip_prefix(folder())? {
         "/console.css" => ("text/css; charset=utf-8", STYLE),

@@ -1,25 +1,25 @@
-//! Charts: one figure over time, as the points of a line in SVG.
+//! SVG line charts of one metric over time.
 
 use crate::response_tree::Doc;
 
-/// The box of the line, as the template's `viewBox` has it.
+/// The size of the plot area. Must match the template's `viewBox`.
 const WIDTH: f64 = 300.0;
 const HEIGHT: f64 = 80.0;
 
 pub(crate) struct Chart {
     pub(crate) title: &'static str,
-    /// The member of a sample.
+    /// The name of the sample field to plot.
     pub(crate) figure: &'static str,
-    /// The attribute `points`.
+    /// The value of the SVG `points` attribute.
     pub(crate) points: String,
     pub(crate) last: f64,
     pub(crate) peak: f64,
-    /// The value at the upper edge. The lower edge is 0.
+    /// The maximum of the y axis. The minimum is 0.
     pub(crate) top: f64,
 }
 
 impl Chart {
-    /// The chart of a figure. The samples fill its width, each at its time.
+    /// Plots the field `figure` of `samples`, scaling their time range to the full width.
     pub(crate) fn of(title: &'static str, figure: &'static str, samples: &[Doc]) -> Self {
         let time = |sample: &Doc| sample["Time"].moment().unwrap_or_default().as_millis() as f64;
         let (start, end) = (samples.first().map_or(0.0, time), samples.last().map_or(0.0, time));
@@ -34,7 +34,7 @@ impl Chart {
     }
 }
 
-/// The least of 1, 2, 5, 10, 20, 50 and so on that is not below a value.
+/// Rounds `value` up to the next of 1, 2, 5, 10, 20, 50 and so on.
 fn round_above(value: f64) -> f64 {
     let rounds = (0..15).flat_map(|power| [1.0, 2.0, 5.0].map(|digit| digit * 10_f64.powi(power)));
     rounds.into_iter().find(|round| *round >= value).unwrap_or(value)

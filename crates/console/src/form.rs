@@ -1,17 +1,17 @@
-//! The fields of a query or of a form.
+//! URL-encoded query and form fields.
 
 use types::Plaintext;
 use zeroize::Zeroizing;
 
-/// Fields of one request. The wizard has two for each row.
+/// Maximum number of fields in a request. The wizard sends two per row.
 const MOST: usize = 1_024;
 
-/// Fields in their order. Their values are zeroed when they are dropped.
+/// Fields in request order. Values are zeroized on drop.
 #[derive(Default)]
 pub(crate) struct Fields(Vec<(String, Zeroizing<String>)>);
 
 impl Fields {
-    /// Reads `a=1&b=2`; `None` for too many fields.
+    /// Parses `a=1&b=2`. Returns `None` if there are too many fields.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let pairs = form_urlencoded::parse(text).take(MOST + 1);
         let fields: Vec<_> =
@@ -19,38 +19,37 @@ impl Fields {
         (fields.len() <= MOST).then_some(Self(fields))
     }
 
-    /// The values of a field that may be there several times.
+    /// Returns all values of a repeated field.
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.0.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// The value of a field as it was typed; empty if it is not there.
+    /// Returns a field's untrimmed value, or an empty string if it is missing.
     pub(crate) fn get(&self, name: &str) -> &str {
         self.0.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value)
     }
 
-    /// The value without the space around it; `None` if nothing is left.
+    /// Returns a field's trimmed value, or `None` if that is empty.
     pub(crate) fn some(&self, name: &str) -> Option<String> {
         Some(self.get(name).trim()).filter(|value| !value.is_empty()).map(str::to_owned)
     }
 
-    /// Returns whether a field has a value.
+    /// Returns whether a field is present and not empty.
     pub(crate) fn has(&self, name: &str) -> bool {
         !self.get(name).is_empty()
     }
 
-    /// The value of a field that is a secret.
     pub(crate) fn secret(&self, name: &str) -> Plaintext {
         Plaintext::copy_from(self.get(name).as_bytes())
     }
 
-    /// The text of a text area. Browsers send each line end as CR LF.
+    /// Returns a text area's value with the browser's CRLF line endings converted to LF.
     pub(crate) fn lines(&self, name: &str) -> Zeroizing<String> {
         with_line_feeds(self.get(name))
     }
 
-    /// The query of these fields with another value for one; an empty value leaves it out. The page and the message of
-    /// the last action are left out too.
+    /// Returns the query string with `name` set to `value`, or removed if `value` is empty. Also drops the pagination
+    /// token and the flash message.
     pub(crate) fn with(&self, name: &str, value: &str) -> String {
         let kept = self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let kept = kept.filter(|(known, _)| ![name, "after", "done"].contains(known)).chain([(name, value)]);
@@ -62,7 +61,7 @@ pub(crate) fn with_line_feeds(text: &str) -> Zeroizing<String> {
     Zeroizing::new(text.replace("\r\n", "\n"))
 }
 
-/// `a=1&b=2`.
+/// Encodes `pairs` as `a=1&b=2`.
 pub(crate) fn query<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
 }

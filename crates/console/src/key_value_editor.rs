@@ -1,4 +1,4 @@
-//! The rows of keys and values in which the wizard and the editor take a JSON object.
+//! Converts between a JSON object and the key/value rows of the wizard and the editor.
 
 use std::collections::BTreeSet;
 
@@ -8,16 +8,16 @@ use types::ApiError;
 use crate::form::{Fields, with_line_feeds};
 use crate::request::refused;
 
-/// Members of a value that is edited in rows.
+/// Maximum number of keys in a value that can be edited as rows.
 const MOST: usize = 200;
 
-/// The rows of a form, without the empty ones.
+/// Returns the form's non-empty rows.
 pub(crate) fn typed(form: &Fields) -> Vec<(&str, Part)> {
     let rows = form.all("key").zip(form.all("value")).map(|(key, value)| (key.trim(), with_line_feeds(value)));
     rows.filter(|(key, value)| !key.is_empty() || !value.is_empty()).collect()
 }
 
-/// The object of a form's rows. `before` is the value that they were filled from.
+/// Builds a JSON object from the form's rows. `before` is the value that they were prefilled from.
 pub(crate) fn object(form: &Fields, before: &str) -> Result<Part, ApiError> {
     let rows = typed(form);
     let keys: BTreeSet<&str> = rows.iter().map(|(key, _)| *key).filter(|key| !key.is_empty()).collect();
@@ -28,7 +28,7 @@ pub(crate) fn object(form: &Fields, before: &str) -> Result<Part, ApiError> {
     }
 }
 
-/// The rows of a value; `None` unless a browser would send them back as they are.
+/// Splits a value into rows. Returns `None` unless they would survive a round trip through the browser unchanged.
 pub(crate) fn of(value: &str) -> Option<Vec<(String, Part)>> {
     let members = diff::members(value)?;
     let is_plain = |(key, text): &&(String, Part)| {

@@ -1,4 +1,4 @@
-//! The frame that every page stands in, and the pages that only say something.
+//! The layout shared by all pages, and simple message pages.
 
 use askama::Template;
 use axum::response::{Html, IntoResponse, Response};
@@ -9,7 +9,7 @@ use types::{ApiError, ErrorCode, Principal, Region};
 use crate::request::Visit;
 use crate::response_tree::dated;
 
-/// The messages after an action. A link can choose among them, and cannot bring one of its own.
+/// Flash messages shown after an action. A URL can select one of these but cannot supply its own text.
 const DONE: [(&str, &str); 9] = [
     ("stored", "Secret stored."),
     ("saved", "Changes saved."),
@@ -21,10 +21,10 @@ const DONE: [(&str, &str); 9] = [
     ("restored", "Deletion cancelled."),
     ("started", "Started. Refresh the page to see the progress."),
 ];
-/// Colours of accounts, as the stylesheet has them.
+/// Number of account colours in the stylesheet.
 const COLOURS: u64 = 6;
 
-/// An entry of the navigation.
+/// An item in the navigation bar.
 pub(crate) struct Place {
     pub(crate) label: &'static str,
     pub(crate) url: String,
@@ -58,7 +58,8 @@ impl Visit<'_> {
         self.head.uri.path().rsplit('/').next().unwrap_or_default()
     }
 
-    /// The address of a section. One that is the same in all regions remembers the region for the way back.
+    /// Returns the URL of a section. Global sections carry the region in the query, so that it stays selected when the
+    /// user navigates on.
     pub(crate) fn url_in(&self, region: &Region, section: &str) -> String {
         match section {
             "secrets" | "keys" | "rotators" | "store" | "grant" => format!("/{region}/{section}"),
@@ -71,7 +72,7 @@ impl Visit<'_> {
         self.service.regions()
     }
 
-    /// The list that this page belongs to, in another region.
+    /// Returns the URL of this page's parent list in another region.
     pub(crate) fn list_in(&self, region: &Region) -> String {
         self.url_in(
             region,
@@ -99,17 +100,17 @@ impl Visit<'_> {
         DONE.iter().find(|(word, _)| *word == self.query.get("done") && !self.is_post()).map(|(_, text)| *text)
     }
 
-    /// The end of a command that runs in this region.
+    /// Returns the `--region` suffix for sample commands. Empty in the default region.
     pub(crate) fn region_option(&self) -> String {
         if self.regions().first() == Some(&self.region) { String::new() } else { format!(" --region {}", self.region) }
     }
 
-    /// A page, with the status of the form's refusal if there is one.
+    /// Renders a page. If the form submission failed, the response has that error's status.
     pub(crate) fn show(&self, page: &impl Template) -> Result<Response, ApiError> {
         Ok(shown(self.failure.as_ref().map_or(StatusCode::OK, status_of), page))
     }
 
-    /// A page that says one thing, with a link to go on.
+    /// Renders a message page with a link to continue.
     pub(crate) fn notice(&self, status: StatusCode, title: &str, text: &str, next: (&str, &str)) -> Response {
         shown(status, &Notice { visit: self, title, text, next })
     }
@@ -124,13 +125,13 @@ struct Notice<'a> {
     next: (&'a str, &'a str),
 }
 
-/// A page without a frame, for a visitor who is not known.
+/// A page without navigation, for unauthenticated users.
 #[derive(Template)]
 #[template(path = "plain.html")]
 pub(crate) struct Plain<'a> {
     pub(crate) title: &'a str,
     pub(crate) text: &'a str,
-    /// True if the browser is to ask for the page again at once.
+    /// Whether the browser should reload the page immediately.
     pub(crate) reloads: bool,
 }
 

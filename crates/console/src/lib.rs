@@ -1,21 +1,18 @@
-//! The web console: HTML from the server, with one stylesheet and one small script. All of it works without the script.
+//! The web console: server-rendered HTML with one stylesheet and one small script. Every page works without JavaScript.
 //!
-//! A page calls the use cases of `service` with the visitor's cookie as the credential, so it is authorized, throttled
-//! and recorded like any other request. No page decides what a visitor may do.
+//! Pages call the service's operations with the session cookie as the credential, so they are authorized, throttled and
+//! audited like any other request. The console makes no authorization decisions itself.
 //!
-//! ```text
-//! security          the host, the origin of a form, the headers of every answer
-//! request           the cookie, the fields of a request, and calls of operations
-//! response_tree     the answer of an operation, as a template reads it
-//! policy_editor     editors of policies, which overwrite no other edit
-//! key_value_editor  a JSON object as rows of keys and values
-//! pages/            one file for each page, with its template in `templates/`
-//! ```
+//! A request first passes the host and origin checks. Its cookie and fields are then parsed, and the page's handler
+//! calls operations and renders their responses with a template. Policy editors detect concurrent edits, and JSON
+//! objects can be edited as key/value rows.
 //!
-//! # Decisions
-//! * A name is a parameter and never a part of a path: `prod/../x` is a legal name. No URL is logged.
-//! * A GET changes nothing and shows no value. A value is only in the answer to a POST.
-//! * Nothing is loaded from another host, and no answer is compressed: its length would tell of a value.
+//! # Design decisions
+//! * Resource names go in query parameters, never in the path, because `prod/../x` is a valid name. URLs are never
+//!   logged.
+//! * A GET has no side effects and never reveals a secret value. Values appear only in responses to a POST.
+//! * Nothing is loaded from other hosts. Responses are never compressed, because their length could leak a secret
+//!   value.
 
 mod assets;
 mod chart;
@@ -34,24 +31,24 @@ use axum::Router;
 use axum::extract::Request;
 use service::{Service, SessionTimes};
 
-/// The settings of a node's console.
+/// The console's configuration.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Names and addresses by which browsers may ask for it; `*.example.com` stands for one more label.
+    /// Allowed host names and IP addresses. In `*.example.com`, the wildcard matches exactly one label.
     pub hosts: Vec<String>,
-    /// False if it is served without TLS, on this machine alone.
+    /// False if the console is served without TLS, on loopback only.
     pub is_https: bool,
-    /// True if browsers are told to use HTTPS for all ports of the host.
+    /// Whether to send the HSTS header, which applies to every port of the host.
     pub has_hsts: bool,
-    /// The times after which a session ends.
+    /// Session timeouts.
     pub times: SessionTimes,
-    /// The URL of the node's client port, for sample code.
+    /// The URL of the node's client port, used in sample code.
     pub endpoint: String,
-    /// Id of the node.
+    /// The node's ID.
     pub node: u64,
 }
 
-/// The console of a node. Until it has a service, it says that the node is sealed.
+/// A node's web console. It reports that the node is sealed until it is given a service.
 #[derive(Debug)]
 pub struct Console {
     settings: Settings,
@@ -59,17 +56,16 @@ pub struct Console {
 }
 
 impl Console {
-    /// A console without a service.
     pub fn new(settings: Settings) -> Arc<Self> {
         Arc::new(Self { settings, service: OnceLock::new() })
     }
 
-    /// Has the console serve from now on.
+    /// Starts serving pages from `service`.
     pub fn open(&self, service: Service) {
         self.service.get_or_init(|| service);
     }
 
-    /// Everything that the console's port answers.
+    /// Returns the router for the console's port.
     pub fn router(self: &Arc<Self>) -> Router {
         let console = self.clone();
         Router::new().fallback(move |request: Request| {

@@ -1,7 +1,8 @@
-//! Editors of policies. A draft is saved only on the document that it began with.
+//! Conflict detection for policy editors. A draft is saved only if the stored document has not changed since editing
+//! began.
 //!
-//! The form carries the hash of that document. The check and the write are two operations, so two saves within the same
-//! few milliseconds can both pass.
+//! The form carries the hash of the original document. The check and the write are separate operations, so two saves
+//! within a few milliseconds can both succeed.
 
 use sha2::{Digest, Sha256};
 use types::{ApiError, ErrorCode};
@@ -12,19 +13,19 @@ use crate::response_tree::Doc;
 const CHANGED: &str = "The policy was changed while you were editing it, and nothing was saved. The stored policy is shown \
                        below yours. Save again to replace it.";
 
-/// The content of an editor, as the macro `editor` of `parts.html` shows it.
+/// The state of an editor, rendered by the `editor` template macro.
 pub(crate) struct Draft<'a> {
-    /// The name that tells the editor from others on its page.
+    /// Distinguishes this editor from others on the same page.
     pub(crate) id: &'a str,
     pub(crate) text: &'a str,
-    /// The hash of the document that the text began with.
+    /// The hash of the document that editing started from.
     pub(crate) base: String,
-    /// The stored document, if saving was refused because it has changed.
+    /// The stored document, if the save was rejected because it had changed.
     pub(crate) conflict: Option<&'a str>,
 }
 
 impl Visit<'_> {
-    /// The content of an editor: the typed text if its form was sent, else the stored document.
+    /// Returns the state of editor `id`: the submitted text if its form was posted, otherwise the stored document.
     pub(crate) fn draft<'a>(&'a self, id: &'a str, stored: &'a Doc) -> Draft<'a> {
         if !self.form.has("base") || self.form.get("editor") != id {
             return Draft { id, text: stored.text(), base: hash(stored), conflict: None };
@@ -34,7 +35,7 @@ impl Visit<'_> {
         Draft { id, text: self.form.get("policy"), base, conflict: is_conflict.then(|| stored.text()) }
     }
 
-    /// Refuses the form's draft unless it began with the stored document.
+    /// Fails unless the submitted draft is based on the `stored` document.
     pub(crate) fn must_be_based_on(&self, stored: &Doc) -> Result<(), ApiError> {
         if hash(stored) == self.form.get("base") {
             Ok(())

@@ -1,4 +1,4 @@
-//! One request of a person who has signed in, and the operations that it asks for.
+//! The context of a signed-in user's request, and helpers for calling operations from pages.
 
 use std::any::Any;
 use std::net::IpAddr;
@@ -20,9 +20,10 @@ use crate::Settings;
 use crate::form::{Fields, query};
 use crate::response_tree::Doc;
 
-/// The prefix makes browsers take the cookie from this host alone, and over TLS or from this machine.
+/// The `__Host-` prefix makes browsers accept the cookie only from this exact host, and only over TLS or from
+/// localhost.
 const COOKIE_NAME: &str = "__Host-conclave";
-/// Time for the body of a form.
+/// Timeout for reading a form body.
 const FORM_TIME: Duration = Duration::from_secs(30);
 const USER_AGENT_CHARS: usize = 256;
 
@@ -35,25 +36,25 @@ pub(crate) struct Visit<'a> {
     pub(crate) query: Fields,
     /// Empty for a GET.
     pub(crate) form: Fields,
-    /// The refusal of the form's action. The page is shown again with it, and with what was typed.
+    /// The error from a failed form submission. The page is rendered again with this error and the user's input.
     pub(crate) failure: Option<ApiError>,
 }
 
-/// Asks for an operation: `ask!(visit, DescribeSecretInput { secret_id: name })`.
+/// Calls an operation: `ask!(visit, DescribeSecretInput { secret_id: name })`.
 macro_rules! ask {
     ($visit:expr, $($input:tt)+) => {
         $visit.ask($crate::request::input!($($input)+)).await
     };
 }
 
-/// The same for a part of a page, which shows a denial in its place.
+/// Calls an operation for one section of a page. An error is shown in that section instead of failing the page.
 macro_rules! ask_for_part {
     ($visit:expr, $($input:tt)+) => {
         $crate::request::as_part($crate::request::ask!($visit, $($input)+))
     };
 }
 
-/// An input of which only some members are named.
+/// Builds an operation input from the given fields, with defaults for the rest.
 macro_rules! input {
     ($($input:ident)::+ { $($member:ident: $value:expr),* $(,)? }) => {{
         #[allow(clippy::needless_update, reason = "some inputs have no other members")]
@@ -64,7 +65,7 @@ macro_rules! input {
 
 pub(crate) use {ask, ask_for_part, input};
 
-/// Values that a member of an input can be given.
+/// Converts a value into an optional input field.
 pub(crate) trait Given<T> {
     fn given(self) -> Option<T>;
 }
@@ -102,38 +103,38 @@ impl Visit<'_> {
         self.head.method == Method::POST
     }
 
-    /// The action that the pressed button names.
+    /// Returns the action named by the submit button.
     pub(crate) fn action(&self) -> &str {
         self.form.get("do")
     }
 
-    /// The parameter `name`: the object of the page.
+    /// Returns the `name` query parameter, which identifies the page's resource.
     pub(crate) fn name(&self) -> &str {
         self.query.get("name")
     }
 
-    /// Sends the browser to the same page, with a message.
+    /// Redirects to the same page with a flash message.
     pub(crate) fn back(&self, done: &str) -> Response {
         Redirect::to(&format!("{}{}", self.head.uri.path(), self.query.with("done", done))).into_response()
     }
 
-    /// The address of a secret's page.
+    /// Returns the URL of a secret's page.
     pub(crate) fn secret_url(&self, name: &str) -> String {
         format!("/{}/secret?{}", self.region, query([("name", name)]))
     }
 }
 
-/// Sends the browser to a page, with a message.
+/// Redirects to `url` with a flash message.
 pub(crate) fn go(url: &str, done: &str) -> Response {
     Redirect::to(&format!("{url}{}done={done}", if url.contains('?') { '&' } else { '?' })).into_response()
 }
 
-/// The refusal of a form, in words of the console.
+/// Returns a form validation error with the console's own message.
 pub(crate) fn refused(message: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
     ApiError::new(ErrorCode::InvalidParameter, message)
 }
 
-/// The refusal of a later step of an action, with the words that say which steps were done.
+/// Returns the error of a later step in a multi-step action, prefixed with what was already done.
 pub(crate) fn after(done: &str, error: &ApiError) -> ApiError {
     ApiError::new(error.code, format!("{done}: {}", error.message))
 }
@@ -149,18 +150,18 @@ pub(crate) const fn is_signed_out(error: &ApiError) -> bool {
     )
 }
 
-/// An answer, or its refusal as a part of a page. The end of the session is no such part.
+/// Turns an error into a message for one section of a page. Errors from a missing or expired session are propagated.
 pub(crate) fn as_part(answer: Result<Doc, ApiError>) -> Result<Doc, ApiError> {
     answer
         .or_else(|error| if is_signed_out(&error) { Err(error) } else { Ok(Doc::Refused(error.message.into_owned())) })
 }
 
-/// A token that makes a second click on a button harmless.
+/// Generates an idempotency token, which makes a repeated click harmless.
 pub(crate) fn new_token() -> String {
     KeyId(service::new_request_id()).to_string()
 }
 
-/// The sender of a request, with its cookie as the credential.
+/// Returns the caller of a request, with the session cookie as its credential.
 pub(crate) fn caller(head: &Parts, region: Region) -> Caller {
     let connection = head.extensions.get::<ConnectionInfo>();
     let user_agent = head.headers.get(USER_AGENT).and_then(|value| value.to_str().ok());
@@ -191,7 +192,7 @@ pub(crate) fn cookie(head: &Parts) -> Option<Plaintext> {
     own.map(|value| Plaintext::copy_from(value.as_bytes()))
 }
 
-/// Gives the browser a cookie, or takes it away, unless the answer does one of these already.
+/// Sets or clears the session cookie, unless the response already does either.
 pub(crate) fn with_cookie(mut response: Response, cookie: Option<&Plaintext>) -> Response {
     let (value, end) = cookie.map_or((&[][..], "; Max-Age=0"), |cookie| (cookie.expose_secret(), ""));
     let parts = [COOKIE_NAME.as_bytes(), b"=", value, b"; Path=/; Secure; HttpOnly; SameSite=Strict", end.as_bytes()];
@@ -202,7 +203,7 @@ pub(crate) fn with_cookie(mut response: Response, cookie: Option<&Plaintext>) ->
     response
 }
 
-/// Reads a form of so many bytes at most. It takes its room in the node as it arrives.
+/// Reads a form of at most `most` bytes, charging the node's request memory budget as the data arrives.
 pub(crate) async fn form(service: &Service, head: &Parts, mut body: Body, most: usize) -> Result<Fields, ApiError> {
     let held = service.intake().begin(peer(head), 0)?;
     let too_large = || ApiError::new(ErrorCode::RequestTooLarge, "The form is too large, or did not arrive in time.");

@@ -1,4 +1,4 @@
-//! The answer of an operation as a tree, which templates read by the names that `answers!` gives the members.
+//! An operation's response as a dynamic tree. Templates look up fields by the names declared in `answers!`.
 
 use std::fmt;
 use std::ops::Index;
@@ -7,7 +7,7 @@ use api::{Output, Value, Writer};
 use types::Timestamp;
 use zeroize::Zeroizing;
 
-/// An answer, or a part of one. Texts and bytes are zeroed when they are dropped.
+/// A response or a part of one. Strings and bytes are zeroized on drop.
 #[derive(Clone, Default)]
 pub(crate) enum Doc {
     #[default]
@@ -20,7 +20,7 @@ pub(crate) enum Doc {
     Moment(Timestamp),
     List(Vec<Self>),
     Members(Vec<(String, Self)>),
-    /// The message of a denial, in the place of a part of a page.
+    /// An error message, such as an access denial, shown in place of one section of a page.
     Refused(String),
 }
 
@@ -69,12 +69,13 @@ impl Doc {
         }
     }
 
-    /// The member of a name, for templates: there an index makes a reference of the whole expression.
+    /// Returns the field `name`. Templates use this instead of indexing, which would borrow the whole expression.
     pub(crate) fn at(&self, name: &str) -> &Self {
         &self[name]
     }
 
-    /// Returns whether there is something to show: a text that is not empty, a list with entries, a true flag.
+    /// Returns whether there is anything to show. Absent values, errors, `false`, empty strings and empty lists do not
+    /// count.
     pub(crate) fn is_there(&self) -> bool {
         match self {
             Self::Absent | Self::Refused(_) | Self::Flag(false) => false,
@@ -100,7 +101,7 @@ impl Doc {
         if let Self::List(entries) = self { entries } else { &[] }
     }
 
-    /// Returns whether a list has a text.
+    /// Returns whether the list contains `text`.
     pub(crate) fn has(&self, text: &str) -> bool {
         self.list().iter().any(|entry| entry.text() == text)
     }
@@ -117,29 +118,29 @@ impl Doc {
         if let Self::Moment(moment) = self { Some(*moment) } else { None }
     }
 
-    /// A whole number with commas: `1,204,551`.
+    /// Formats an integer with thousands separators: `1,204,551`.
     pub(crate) fn count(&self) -> String {
         let digits = self.whole().to_string();
         let groups = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy);
         groups.collect::<Vec<_>>().join(",")
     }
 
-    /// The day of a moment, or another text if there is none.
+    /// Formats a timestamp as a date, or returns `otherwise` if there is no timestamp.
     pub(crate) fn day_or(&self, otherwise: &str) -> String {
         self.moment().map_or_else(|| otherwise.to_owned(), |moment| dated(moment, "%Y-%m-%d"))
     }
 
-    /// A moment to the second.
+    /// Formats a timestamp as a date and time with seconds.
     pub(crate) fn second(&self) -> String {
         self.moment().map(|moment| dated(moment, "%Y-%m-%d %H:%M:%S")).unwrap_or_default()
     }
 
-    /// The time of day of a moment.
+    /// Formats a timestamp as a time of day.
     pub(crate) fn clock(&self) -> String {
         self.moment().map(|moment| dated(moment, "%H:%M:%S")).unwrap_or_default()
     }
 
-    /// The last part of an ARN.
+    /// Returns the last segment of an ARN.
     pub(crate) fn last_part(&self) -> &str {
         self.text().rsplit([':', '/']).next().unwrap_or_default()
     }
@@ -154,7 +155,7 @@ pub(crate) fn dated(moment: Timestamp, form: &str) -> String {
 impl Index<&str> for Doc {
     type Output = Self;
 
-    /// The member of a name, in any case of letters; absent if there is none.
+    /// Looks up a field case-insensitively. A missing field yields an absent value.
     fn index(&self, name: &str) -> &Self {
         static ABSENT: Doc = Doc::Absent;
         let Self::Members(members) = self else { return &ABSENT };

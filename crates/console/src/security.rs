@@ -1,8 +1,8 @@
-//! The rules that every request and every answer pass.
+//! Host and origin checks for every request, and security headers for every response.
 //!
-//! A cookie is sent to all ports of its host, and `SameSite` does not tell them apart. So a form counts only if the
-//! browser says that it comes from this very origin. A page of a stranger's name that resolves to this node is refused
-//! by its `Host`.
+//! Browsers send a cookie to every port of its host, and `SameSite` does not distinguish ports. To prevent CSRF, a form
+//! is therefore accepted only if the browser reports this exact origin. The `Host` check prevents DNS rebinding, where
+//! an attacker's domain resolves to this node.
 
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
@@ -14,7 +14,8 @@ use crate::Settings;
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
-/// With `no-referrer` a browser would send forms with `Origin: null`, so each page widens it to its own origin.
+/// Under `no-referrer`, browsers would submit forms with `Origin: null`, so each page relaxes the policy to its own
+/// origin.
 const HEADERS: [(&str, &str); 5] = [
     ("content-security-policy", POLICY),
     ("x-content-type-options", "nosniff"),
@@ -23,7 +24,7 @@ const HEADERS: [(&str, &str); 5] = [
     ("referrer-policy", "no-referrer"),
 ];
 
-/// The answer to a request that no page may see.
+/// Returns an error response if the request's host, origin or method is not allowed.
 pub(crate) fn refusal(settings: &Settings, request: &Request) -> Option<Response> {
     let header = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok());
     let authority = request.uri().authority().cloned().or_else(|| header(HOST.as_str())?.parse::<Authority>().ok());
@@ -51,7 +52,7 @@ fn is_own(hosts: &[String], given: &str) -> bool {
     })
 }
 
-/// Adds the headers that every answer has.
+/// Adds the security headers.
 pub(crate) fn protect(settings: &Settings, headers: &mut HeaderMap) {
     for (name, value) in HEADERS {
         headers.insert(name, HeaderValue::from_static(value));

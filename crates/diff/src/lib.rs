@@ -1,11 +1,9 @@
-//! The difference between two values of secrets, for people: member by member for JSON objects, else line by line.
+//! Human-readable diffs of secret values: field by field for JSON objects, otherwise line by line.
 //!
-//! Members keep their order, and numbers and nested values their spelling.
+//! Fields keep their order. Numbers and nested values keep their original formatting.
 //!
-//! The console compares values on a node's request threads, so the work and the number of changes are limited. Beyond
-//! the limits the result is coarser, and still covers every difference.
-#![warn(missing_docs)]
-
+//! The console computes diffs on a node's request threads, so the work and the number of changes are bounded. Beyond
+//! those limits the diff is coarser, but still covers every difference.
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
@@ -17,29 +15,30 @@ use similar::algorithms::{Capture, Replace, diff_slices_deadline};
 use similar::{Algorithm, DiffTag};
 use zeroize::Zeroizing;
 
-/// Time after which the search for the shortest list of changed lines settles for a longer one.
+/// Time after which the line diff stops searching for the minimal edit script and accepts a longer one.
 const TIMEOUT: Duration = Duration::from_millis(50);
-/// Lines of both values, without their common start and end, that are compared one by one. More are one change.
+/// Maximum combined line count of both values, excluding their common prefix and suffix, for a line-by-line diff.
+/// Larger inputs produce a single change.
 const MAX_LINES: usize = 4_096;
-/// Members of a JSON object. A larger object is treated as text.
+/// Maximum number of fields in a JSON object. A larger object is treated as text.
 const MAX_MEMBERS: usize = 2_048;
 
-/// A part of a value. It is zeroed when it is dropped.
+/// A fragment of a secret value, zeroized on drop.
 pub type Part = Zeroizing<String>;
 
-/// A member or a line that differs.
+/// A field or line that differs.
 #[derive(PartialEq, Eq)]
 pub struct Change {
-    /// The key of the member, `line N`, or `lines N-M`.
+    /// The field's key, `line N`, or `lines N-M`.
     pub place: String,
-    /// The part of the first value; `None` if it was added.
+    /// The old content, or `None` for an addition.
     pub before: Option<Part>,
-    /// The part of the second value; `None` if it was removed.
+    /// The new content, or `None` for a removal.
     pub after: Option<Part>,
 }
 
 impl Change {
-    /// The sign and the word for the change: `+ added`, `- removed` or `~ changed`.
+    /// Returns the symbol and label of the change: `+ added`, `- removed` or `~ changed`.
     pub const fn kind(&self) -> (char, &'static str) {
         match (&self.before, &self.after) {
             (None, _) => ('+', "added"),
@@ -55,13 +54,16 @@ impl fmt::Debug for Change {
     }
 }
 
-/// The members of a JSON object, with texts unquoted; `None` for any other value, and for more than 2,048 members.
+/// Returns the fields of a JSON object, with strings unquoted. Returns `None` if `value` is not an object or has more
+/// than 2,048 fields.
 pub fn members(value: &str) -> Option<Vec<(String, Part)>> {
     Some(raw_members(value)?.into_iter().map(|(key, raw)| (key, unquoted(raw))).collect())
 }
 
-/// The JSON object with these members, as [`members`] gives them. A member that `before` has as a number, a flag or a
-/// nested value stays unquoted while its text is JSON. If nothing differs from `before`, its spelling is kept too.
+/// Builds a JSON object from fields in the form that [`members`] returns.
+///
+/// A field that is a number, boolean or nested value in `before` stays unquoted as long as its text is valid JSON. If
+/// no field changed, returns `before` verbatim.
 pub fn object(before: &str, members: &[(&str, Part)]) -> Part {
     let old = raw_members(before).unwrap_or_default();
     let is_same =
@@ -80,10 +82,10 @@ pub fn object(before: &str, members: &[(&str, Part)]) -> Part {
     Part::new(["{", &joined, "}"].concat())
 }
 
-/// The changes from one value to another. There is none only if the two are the same, byte for byte.
+/// Returns the changes from `before` to `after`. The result is empty only if they are byte-for-byte identical.
 pub fn between(before: &str, after: &str) -> Vec<Change> {
     let of_members = raw_members(before).zip(raw_members(after)).map(|(before, after)| of_members(&before, &after));
-    // Values that differ in spaces, order or escapes alone have the same members.
+    // Objects that differ only in whitespace, order or escapes have equal fields, so fall back to a line diff.
     of_members.filter(|changes| !changes.is_empty()).unwrap_or_else(|| of_lines(before, after))
 }
 
@@ -96,14 +98,14 @@ fn unquoted(raw: &str) -> Part {
 }
 
 fn of_members(before: &[(String, &str)], after: &[(String, &str)]) -> Vec<Change> {
-    // Of two members with one key the last one counts, as in most readers.
+    // For duplicate keys the last one wins, as in most JSON parsers.
     fn by_key<'a>(members: &'a [(String, &'a str)]) -> std::collections::BTreeMap<&'a str, &'a str> {
         members.iter().map(|(key, raw)| (key.as_str(), *raw)).collect()
     }
     let (mut old, mut new) = (by_key(before), by_key(after));
     let change = |(key, _): &(String, &str)| {
         let (before, after) = (old.remove(key.as_str()), new.remove(key.as_str()));
-        // The quotes tell a text from the number that it was.
+        // Keep the quotes if the type changed, to distinguish `"1"` from `1`.
         let has_other_type = before.zip(after).is_some_and(|(before, after)| is_text(before) != is_text(after));
         let shown = |raw: &str| if has_other_type { Part::new(raw.to_owned()) } else { unquoted(raw) };
         let (before, after) = (before.map(shown), after.map(shown));

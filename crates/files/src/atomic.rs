@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-/// The access to a file by other users of the machine.
+/// File permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Mode 0600.
@@ -25,7 +25,7 @@ impl Access {
     }
 }
 
-/// Makes a directory that only its owner may enter. An existing directory keeps its permissions.
+/// Creates a directory with mode 0700. An existing directory keeps its permissions.
 pub fn private_dir(path: &Path) -> anyhow::Result<()> {
     DirBuilder::new()
         .recursive(true)
@@ -34,7 +34,7 @@ pub fn private_dir(path: &Path) -> anyhow::Result<()> {
         .with_context(|| format!("cannot make directory {}", path.display()))
 }
 
-/// Writes a new file. An existing file is an error and is never overwritten.
+/// Durably writes a new file. Fails rather than overwrite an existing one.
 pub fn create(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
     let write = || -> io::Result<()> {
         let mut file = OpenOptions::new().write(true).create_new(true).mode(access.mode()).open(path)?;
@@ -45,7 +45,7 @@ pub fn create(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
     write().with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// Replaces a file: a reader sees the old content or the new one, whole.
+/// Atomically replaces a file, so that readers see either the old or the new contents.
 pub fn replace(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> {
     let write = || -> io::Result<()> {
         let mut temporary = path.as_os_str().to_owned();
@@ -58,7 +58,7 @@ pub fn replace(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> 
         let mut file = OpenOptions::new().write(true).create_new(true).mode(access.mode()).open(&temporary)?;
         let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
         written.inspect_err(|_| {
-            // The first error is the one to report.
+            // Report the original error, not a failure to clean up.
             let _left = fs::remove_file(&temporary);
         })?;
         sync_parent(path)
@@ -66,21 +66,21 @@ pub fn replace(path: &Path, access: Access, bytes: &[u8]) -> anyhow::Result<()> 
     write().with_context(|| format!("cannot replace {}", path.display()))
 }
 
-/// Returns whether an operation failed for want of space.
+/// Returns whether an error was caused by a full disk or an exceeded quota.
 pub fn is_out_of_space(error: &anyhow::Error) -> bool {
     let is_space =
         |error: &io::Error| matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
     error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>()).any(is_space)
 }
 
-/// Removes what [`replace`] has left in a directory when its process was killed.
+/// Removes temporary files that [`replace`] left in a directory when its process was killed.
 pub fn remove_leftovers(directory: &Path) {
     let Ok(entries) = fs::read_dir(directory) else { return };
     for entry in entries.flatten() {
         let name = entry.file_name();
         let process = name.to_str().and_then(|name| name.strip_suffix(".tmp")?.rsplit_once('.')?.1.parse().ok());
         let Some(process) = process.and_then(rustix::process::Pid::from_raw) else { continue };
-        // This process has begun nothing yet, so a file of its number is of an earlier one.
+        // This process has not written anything yet, so a file with its PID is from an earlier process.
         let is_own = process.as_raw_nonzero().get().cast_unsigned() == std::process::id();
         if is_own || rustix::process::test_kill_process(process) == Err(rustix::io::Errno::SRCH) {
             let _in_vain = fs::remove_file(entry.path());
@@ -88,15 +88,16 @@ pub fn remove_leftovers(directory: &Path) {
     }
 }
 
-/// Removes a file for good.
+/// Removes a file and syncs its directory.
 pub fn remove(path: &Path) -> anyhow::Result<()> {
     fs::remove_file(path).and_then(|()| sync_parent(path)).with_context(|| format!("cannot remove {}", path.display()))
 }
 
-/// Refuses a file that others than its owner could read or change.
+/// Checks that only the owner has access to a file.
 ///
 /// # Errors
-/// With the command that makes it private; also when there is no such file.
+/// Fails if the file is missing or its mode is too permissive. In the latter case, the message includes the `chmod`
+/// command.
 pub fn must_be_private(path: &Path) -> anyhow::Result<()> {
     let mode = fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?.mode() & 0o7777;
     anyhow::ensure!(

@@ -8,10 +8,7 @@ use zeroize::Zeroizing;
 
 use crate::text::read_bytes;
 
-/// Reads a CA bundle or a certificate chain, and returns it in canonical PEM. Warns if a part of the file is ignored.
-///
-/// # Errors
-/// Names the file and the cause.
+/// Reads a CA bundle or a certificate chain, and returns it in canonical PEM. Warns if part of the file is ignored.
 pub fn read_certificates(path: &Path, warn: impl FnOnce(&str)) -> anyhow::Result<String> {
     let bytes = Zeroizing::new(read_bytes(path)?);
     let unusable = |cause: String| Usage(format!("cannot read certificates from {}: {cause}", path.display()));

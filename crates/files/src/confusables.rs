@@ -1,11 +1,11 @@
-//! Characters that text editors and chats put in the place of others, and that people do not see.
+//! Detects invisible and lookalike characters that editors and chat tools introduce.
 
-/// The first such character of a line.
+/// Describes the first lookalike character in a line.
 pub fn lookalike_in(line: &str) -> Option<String> {
     line.chars().find_map(lookalike)
 }
 
-/// Names a character that stands for another one, or for none.
+/// Describes `c` if it is invisible or easily mistaken for another character.
 pub fn lookalike(c: char) -> Option<String> {
     match c {
         '`' => Some("a backtick, as around code in Markdown: keep only what stands between".to_owned()),

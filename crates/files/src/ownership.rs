@@ -1,4 +1,4 @@
-//! The reason why the system keeps this user from a file, with the command that helps.
+//! Explains file permission errors and suggests a command that fixes them.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -8,12 +8,12 @@ use rustix::fs::Access;
 use rustix::io::Errno;
 use types::shell::{path_text, quoted};
 
-/// The user that this process acts as.
+/// Returns the effective user ID.
 pub fn own_id() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
-/// The name of a user, or its number where the system has none.
+/// Returns a user's name, or the numeric ID if `/etc/passwd` has no entry.
 pub fn user(id: u32) -> String {
     let known = fs::read_to_string("/etc/passwd").unwrap_or_default();
     let name = known.lines().find_map(|line| {
@@ -24,14 +24,14 @@ pub fn user(id: u32) -> String {
     name.unwrap_or_else(|| id.to_string())
 }
 
-/// The reason why this user may not use some of these files so, with the command that helps; `None` where it may use
-/// all.
+/// Explains why the current user lacks `access` to some of `paths` and suggests a fix. Returns `None` if no access is
+/// denied.
 pub fn refusal<'a>(paths: impl IntoIterator<Item = &'a Path>, access: Access) -> Option<String> {
     let is_refused = |path: &Path, access| rustix::fs::access(path, access) == Err(Errno::ACCESS);
     let refused: Vec<&Path> = paths.into_iter().filter(|path| is_refused(path, access)).collect();
     let own = own_id();
     let first = refused.first()?;
-    // A directory on the way keeps a user out, whatever the file allows.
+    // An inaccessible parent directory denies access regardless of the file's mode.
     let shut: Option<PathBuf> = first
         .ancestors()
         .skip(1)
@@ -47,7 +47,7 @@ pub fn refusal<'a>(paths: impl IntoIterator<Item = &'a Path>, access: Access) ->
     Some(told(&of_owner.collect::<Vec<_>>(), owner, own))
 }
 
-/// Returns advice for a file of another user; `None` if this user owns the file.
+/// Returns advice for a file that another user owns, or `None` if the current user owns it.
 pub fn stranger(path: &Path) -> Option<String> {
     let (owner, own) = (fs::metadata(path).ok()?.uid(), own_id());
     (owner != own).then(|| told(&[path], owner, own))
@@ -73,7 +73,7 @@ fn told(paths: &[&Path], owner: u32, own: u32) -> String {
         format!("run the command as that user, with `runuser -u {owner_name} -- conclave ...`"),
         format!("`chown {own_name}: {files}`, as root"),
     );
-    // A node that loses its files to another user starts sealed, or not at all.
+    // If another user takes ownership of a node's files, the node starts sealed or fails to start.
     let advice = match (owner, own) {
         (0, _) => chown,
         (_, 0) => rerun,

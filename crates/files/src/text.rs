@@ -1,4 +1,4 @@
-//! Text as the programs of people save it: UTF-8 or UTF-16, with a byte-order mark or without.
+//! Reads text files in UTF-8 or UTF-16, with or without a byte-order mark.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -10,13 +10,10 @@ use zeroize::Zeroize;
 
 use crate::ownership;
 
-/// Bytes of the longest text file that is read.
+/// Maximum size of a text file.
 const MOST_BYTES: usize = 16 << 20;
 
-/// Reads a text file.
-///
-/// # Errors
-/// The path and the reason. No error repeats a part of the text.
+/// Reads and decodes a text file. Errors include the path but never the contents.
 pub fn read_text(path: &Path) -> anyhow::Result<String> {
     decode(read_bytes(path)?).with_context(|| format!("cannot read {}", path.display()))
 }
@@ -26,7 +23,7 @@ pub fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
     let read = || -> anyhow::Result<Vec<u8>> {
         let file = File::open(path)?;
         let bytes = usize::try_from(file.metadata()?.len()).unwrap_or(MOST_BYTES);
-        // In one allocation, so that no part of a key is left behind in a smaller one.
+        // Allocate once, so that reallocation leaves no partial copy of a key in freed memory.
         read_into(Vec::with_capacity(bytes.min(MOST_BYTES) + 1), file, MOST_BYTES)
     };
     read().with_context(|| match ownership::refusal([path], rustix::fs::Access::READ_OK) {
@@ -35,10 +32,7 @@ pub fn read_bytes(path: &Path) -> anyhow::Result<Vec<u8>> {
     })
 }
 
-/// Reads a text of `most` bytes at most, which is no secret.
-///
-/// # Errors
-/// The reason why it cannot be read.
+/// Reads and decodes at most `most` bytes of text. Not for secrets: the buffer may be reallocated.
 pub fn read_text_from(source: impl Read, most: usize) -> anyhow::Result<String> {
     Ok(decode(read_into(Vec::new(), source, most)?)?)
 }
@@ -57,7 +51,7 @@ fn read_into(mut bytes: Vec<u8>, source: impl Read, most: usize) -> anyhow::Resu
 mod tests {
     use super::*;
 
-    /// The text as Windows and its programs save it.
+    /// Returns `text` in the encodings that Windows programs produce.
     fn saved_forms(text: &str) -> [Vec<u8>; 4] {
         let utf16 = |bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
             ['\u{feff}'].into_iter().chain(text.chars()).collect::<String>().encode_utf16().flat_map(bytes).collect()

@@ -1,4 +1,4 @@
-//! `CreateBackup`, whose answer is a file: a handler of its own, since its pieces go through as they come.
+//! The `CreateBackup` RPC. It has its own handler because it streams the backup file in chunks.
 
 use std::future::Future;
 
@@ -20,10 +20,9 @@ use types::{ApiError, limits};
 
 use crate::call::Call;
 
-/// Path of the method.
 pub(crate) const PATH: &str = "/conclave.cluster.v1.Backups/CreateBackup";
 
-/// The service, as far as backups go.
+/// The part of the service that creates backups.
 pub(crate) trait BackedUp: UseCases {
     fn back_up(&self, caller: Caller) -> impl Future<Output = Result<BackupPieces, ApiError>> + Send;
 }
@@ -36,7 +35,6 @@ impl BackedUp for Service {
 
 type Messages = BoxStream<'static, Result<pb::CreateBackupResponse, Status>>;
 
-/// Answers a call of the method.
 pub(crate) async fn handle<U: BackedUp>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
     let mut grpc = Grpc::new(OfBackup);
     grpc.server_streaming(service_fn(|request| answer(use_cases, request)), request).await
@@ -53,12 +51,11 @@ async fn answer<U: BackedUp>(
     let message = move |piece| pb::CreateBackupResponse { secrets, piece };
     let mut response = Response::new(pieces.map(move |piece| piece.map(message).map_err(&refused)).boxed());
     response.extensions_mut().insert(Endless);
-    // A reader may be slow: a tape, or a program behind a pipe.
+    // The reader may be slow, such as a tape drive or a process behind a pipe.
     response.extensions_mut().insert(Leisure(limits::BACKUP_READ_TIMEOUT.saturating_sub(limits::SEND_TIMEOUT)));
     Ok(response)
 }
 
-/// The codec of the method's messages.
 #[derive(Clone, Copy)]
 struct OfBackup;
 

@@ -1,6 +1,6 @@
-//! Bounds of a request's body, in bytes, in time, and in what the node holds of all of them.
+//! Limits on a request body: its size, its arrival time, and the node's total memory for bodies.
 //!
-//! tonic bounds one message only. It reads on behind it until the body ends, and waits for ever.
+//! tonic limits only the size of one message. It keeps reading after the message until the body ends, with no timeout.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -15,13 +15,13 @@ use types::{ApiError, ErrorCode, limits};
 
 use crate::call::RequestId;
 
-/// Bytes in front of each message on the wire: whether it is compressed, and its length.
+/// Size of the gRPC message prefix: the compression flag and the length.
 const MESSAGE_HEADER_BYTES: usize = 5;
 
-/// A body that ends in an error when it is too long, does not come in time, or finds no room.
+/// A body that fails if it is too long, times out, or exceeds the node's memory budget.
 pub(crate) struct BoundedBody {
     inner: Body,
-    /// Bytes that the message may have.
+    /// Maximum message size, in bytes.
     most: usize,
     left: usize,
     deadline: Pin<Box<Sleep>>,

@@ -1,4 +1,4 @@
-//! One call: its caller, its region, and the id under which it is answered.
+//! Extracts the caller, region and request ID of a gRPC call.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::metadata::{CONSISTENCY, REGION, SESSION_TOKEN, must_be_known, values};
 use crate::timeout::AnswerBy;
 
-/// The id of a request; [`crate::middleware`] puts it among the request's extensions.
+/// The request ID, which the guard middleware stores in the request's extensions.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestId(Arc<str>);
 
@@ -28,17 +28,17 @@ impl RequestId {
     }
 }
 
-/// A call with the identity that its sender claims; the service verifies it.
+/// A call with the caller's claimed identity, which the service verifies.
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) caller: Caller,
 }
 
 impl Call {
-    /// Takes a request apart.
+    /// Splits a request into the call and its message.
     ///
     /// # Errors
-    /// Validation for a region that is none.
+    /// Validation for an invalid region.
     pub(crate) fn begin<M>(request: Request<M>, regions: &[Region]) -> Result<(Self, M), Status> {
         let (metadata, extensions, message) = request.into_parts();
         let id = extensions.get::<RequestId>().cloned().unwrap_or_else(RequestId::new);
@@ -48,10 +48,7 @@ impl Call {
         }
     }
 
-    /// Answers with what the service said, and says how many bytes that is.
-    ///
-    /// # Errors
-    /// The service's, as a status.
+    /// Converts the service's result into a response annotated with its size, or into an error status.
     pub(crate) fn answer<R>(
         &self,
         result: Result<R, ApiError>,
@@ -65,10 +62,10 @@ impl Call {
     }
 }
 
-/// The sender that the head of a request names, before its message has come.
+/// Extracts the caller from the request headers, before the message has arrived.
 ///
 /// # Errors
-/// Errors of [`Call::begin`].
+/// See [`Call::begin`].
 pub(crate) fn sender<B>(
     request: &mut http::Request<B>,
     regions: &[Region],
@@ -93,7 +90,8 @@ fn caller(
             (Some(client), _) => credential(metadata, client.uri().to_owned())?,
             (None, Some(CallSignature(Ok(signature)))) => Credential::Signature(signature.clone()),
             (None, Some(CallSignature(Err(error)))) => return Err(error.clone()),
-            // The guard lets the one method in whose message is its own proof. The service refuses all others.
+            // The guard admits only the one method whose message carries its own credential. The service rejects all
+            // others.
             (None, None) => Credential::Nothing,
         },
         region: region(metadata, regions)?,
@@ -103,13 +101,13 @@ fn caller(
         user_agent: metadata.get("user-agent").and_then(|agent| agent.to_str().ok()).map(str::to_owned),
         tls: connection.and_then(|connection| connection.tls),
         host: None,
-        // A slow client spends its own time on its message, not the time of the service.
+        // The time that a slow client takes to send its message does not count against the service's deadline.
         arrived: Instant::now(),
         patience: extensions.get::<AnswerBy>().map(|moment| moment.left()),
     })
 }
 
-/// The certificate, with the token of a session if the call has one.
+/// Returns the certificate credential, with the session token if the call has one.
 fn credential(metadata: &MetadataMap, uri: String) -> Result<Credential, ApiError> {
     let mut tokens = values(metadata, SESSION_TOKEN);
     match (tokens.next(), tokens.next()) {
@@ -121,7 +119,7 @@ fn credential(metadata: &MetadataMap, uri: String) -> Result<Credential, ApiErro
     }
 }
 
-/// The region that the call names. Whether it is served is for the service to say, after it knows the caller.
+/// Returns the requested region. The service checks whether it is served, after authenticating the caller.
 fn region(metadata: &MetadataMap, regions: &[Region]) -> Result<Region, ApiError> {
     must_be_known(metadata)?;
     let mut named = values(metadata, REGION);
@@ -138,7 +136,7 @@ fn region(metadata: &MetadataMap, regions: &[Region]) -> Result<Region, ApiError
     }
 }
 
-/// The consistency that the call asks for, in one text however often it asks. The service parses it.
+/// Returns the requested consistency, joining repeated values with commas. The service parses it.
 fn consistency(metadata: &MetadataMap) -> Option<String> {
     let texts =
         values(metadata, CONSISTENCY).map(|value| String::from_utf8_lossy(value.as_encoded_bytes()).into_owned());

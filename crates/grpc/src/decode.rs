@@ -1,14 +1,14 @@
-//! Messages: from protobuf to any input, by the table of its message. Nothing is checked but types.
+//! Decodes protobuf into any operation's input, driven by the message's field table. Only types are checked.
 //!
-//! A text without presence is absent when it is empty; so is a list. What has presence is passed on as it came.
-//! Values are copied once, out of the buffer of the network.
+//! An empty string without explicit presence is treated as absent, and so is an empty list. Fields with explicit
+//! presence are passed on unchanged. Values are copied once, out of the network buffer.
 
 use api::{Field, Input, Kind, Message, Presence, Slot};
 use proto::prost::DecodeError;
 use proto::prost::encoding::{DecodeContext, WireType, check_wire_type, decode_key, decode_varint, skip_field};
 use types::{Plaintext, Timestamp};
 
-/// Bytes that are not the message that they should be.
+/// The bytes are not a valid encoding of the expected message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Unreadable;
 
@@ -18,10 +18,7 @@ impl From<DecodeError> for Unreadable {
     }
 }
 
-/// Reads a message into an input.
-///
-/// # Errors
-/// [`Unreadable`]. Fields that the API does not know are skipped.
+/// Decodes a message into an input, skipping unknown fields.
 pub(crate) fn read(mut bytes: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), Unreadable> {
     while !bytes.is_empty() {
         let (number, wire_type) = decode_key(&mut bytes)?;
@@ -72,7 +69,7 @@ fn read_field(bytes: &mut &[u8], wire_type: WireType, field: &Field, slot: &mut 
         Slot::Whole(place) => {
             let number = varint(bytes, wire_type)?;
             **place = Some(match field.kind {
-                // The low half, with its sign.
+                // Sign-extend the low 32 bits.
                 Kind::Whole32 => (number << 32).cast_signed() >> 32,
                 _ => number.cast_signed(),
             });
@@ -106,7 +103,7 @@ fn read_field(bytes: &mut &[u8], wire_type: WireType, field: &Field, slot: &mut 
     Ok(())
 }
 
-/// A `google.protobuf.Timestamp`.
+/// Decodes a `google.protobuf.Timestamp`.
 fn moment(bytes: &[u8]) -> Result<Timestamp, Unreadable> {
     let (mut seconds, mut nanos) = (0, 0);
     each_field(bytes, |bytes, number, wire_type| {
@@ -117,7 +114,7 @@ fn moment(bytes: &[u8]) -> Result<Timestamp, Unreadable> {
         }
         Ok(())
     })?;
-    // Moments before 1970 are negative, and so too large here.
+    // Times before 1970 are negative, so they overflow here and are rejected.
     let millis = seconds.checked_mul(1_000).and_then(|millis| millis.checked_add(nanos / 1_000_000));
     millis.filter(|_| nanos < 1_000_000_000).map(Timestamp::from_millis).ok_or(Unreadable)
 }
@@ -145,7 +142,7 @@ fn double(bytes: &mut &[u8], wire_type: WireType) -> Result<f64, Unreadable> {
     Ok(f64::from_le_bytes(*number))
 }
 
-/// The name of a value of an enumeration, or the number of one that is not declared.
+/// Returns the name of an enum value, or its number if the value is not declared.
 fn name(number: u64, names: &[&str]) -> String {
     let known = usize::try_from(number).ok().and_then(|place| names.get(place));
     known.map_or_else(|| number.to_string(), |name| (*name).to_owned())
@@ -155,7 +152,7 @@ fn text<'a>(bytes: &mut &'a [u8], wire_type: WireType) -> Result<&'a str, Unread
     str::from_utf8(delimited(bytes, wire_type)?).map_err(|_| Unreadable)
 }
 
-/// The content of a field that has a length.
+/// Reads the payload of a length-delimited field.
 fn delimited<'a>(bytes: &mut &'a [u8], wire_type: WireType) -> Result<&'a [u8], Unreadable> {
     check_wire_type(WireType::LengthDelimited, wire_type)?;
     let length = usize::try_from(decode_varint(bytes)?).map_err(|_| Unreadable)?;

@@ -1,4 +1,4 @@
-//! Messages: from any output to protobuf, by the table of the message that answers.
+//! Encodes any operation's output as protobuf, driven by the response message's field table.
 
 use api::{Field, Kind, List, Message, Output, Presence, Value, Writer};
 use proto::prost::bytes::BufMut;
@@ -9,10 +9,10 @@ use proto::tonic::codec::{EncodeBuf, Encoder};
 use service::Answer;
 use types::{ApiError, ErrorCode};
 
-/// Name of the field for the log index of the answer's state.
+/// Name of the field that holds the log index of the state behind a response.
 const APPLIED_INDEX: &str = "AppliedIndex";
 
-/// An answer that is ready to be written.
+/// A response that has been measured and is ready to encode.
 pub(crate) struct Answered {
     output: Box<dyn Output>,
     applied_index: u64,
@@ -21,10 +21,11 @@ pub(crate) struct Answered {
 }
 
 impl Answered {
-    /// Puts an answer into the message of its operation.
+    /// Pairs an output with its operation's response message and computes the encoded length.
     ///
     /// # Errors
-    /// InternalService for a secret text that is not UTF-8: it was checked before it was kept.
+    /// InternalService if a secret string is not UTF-8, which should be impossible because it was validated before it
+    /// was stored.
     pub(crate) fn new(answer: Answer<Box<dyn Output>>, message: &'static Message) -> Result<Self, ApiError> {
         let Answer { output, applied_index, .. } = answer;
         let mut answered = Self { output, applied_index, message, length: 0 };
@@ -38,12 +39,11 @@ impl Answered {
         Ok(answered)
     }
 
-    /// Bytes that the message has.
+    /// Returns the encoded length in bytes.
     pub(crate) const fn length(&self) -> usize {
         self.length
     }
 
-    /// Writes the message.
     pub(crate) fn write(&self, out: &mut dyn BufMut) {
         self.write_to(&mut Protobuf { out: Some(out), ..Protobuf::default() });
     }
@@ -57,7 +57,6 @@ impl Answered {
     }
 }
 
-/// The encoder of answers.
 #[derive(Clone, Copy)]
 pub(crate) struct AnswerEncoder;
 
@@ -72,11 +71,11 @@ impl Encoder for AnswerEncoder {
     }
 }
 
-/// Protobuf that is written, or only counted.
+/// A protobuf writer that can also run in a counting-only mode.
 #[derive(Default)]
 struct Protobuf<'a> {
     length: usize,
-    /// Absent while it is counted.
+    /// `None` while only counting.
     out: Option<&'a mut dyn BufMut>,
     has_failed: bool,
 }
@@ -95,7 +94,7 @@ impl Protobuf<'_> {
                     }
                 });
             }),
-            // A list that may be present and empty is in a message of its own.
+            // A list that can be both present and empty is wrapped in its own message.
             Value::List(_) | Value::Map(_) => {
                 if let Some(list) = field.wrapped() {
                     self.message(field.number, &|out| out.field(list, value));
@@ -106,7 +105,7 @@ impl Protobuf<'_> {
         }
     }
 
-    /// Writes a field, or an entry of one that is a list, whether or not it is empty.
+    /// Writes a field or one element of a repeated field, even if it is empty.
     fn entry(&mut self, field: &Field, value: Value<'_>) {
         match value {
             Value::Text(text) | Value::Document(text) => match field.kind {
@@ -140,12 +139,12 @@ impl Protobuf<'_> {
                     self.message(field.number, &|out| output.members(&mut Fields { out, message }));
                 }
             }
-            // No list has lists for its entries.
+            // Lists never contain lists.
             Value::Absent | Value::List(_) | Value::Map(_) => {}
         }
     }
 
-    /// Writes a list of numbers in one piece.
+    /// Writes a packed repeated field of integers.
     fn numbers(&mut self, number: u32, list: &dyn List) {
         let mut is_empty = true;
         list.each(&mut |_| is_empty = false);
@@ -160,7 +159,7 @@ impl Protobuf<'_> {
         }
     }
 
-    /// Writes a message inside this one, behind its length.
+    /// Writes a length-prefixed nested message.
     fn message(&mut self, number: u32, write: &dyn Fn(&mut Protobuf<'_>)) {
         let mut counted = Protobuf::default();
         write(&mut counted);
@@ -203,7 +202,7 @@ impl Protobuf<'_> {
     }
 }
 
-/// Fields of a message.
+/// Writes an output's fields into a message, matching them by name.
 struct Fields<'a, 'b> {
     out: &'a mut Protobuf<'b>,
     message: &'static Message,
@@ -223,7 +222,7 @@ impl Writer for Fields<'_, '_> {
     }
 }
 
-/// The number of a value of an enumeration.
+/// Returns the number of an enum value.
 fn number(name: &str, names: &[&str]) -> u64 {
     let number = names.iter().position(|known| *known == name);
     debug_assert!(number.is_some(), "{name} is none of {names:?}");

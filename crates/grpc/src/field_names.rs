@@ -1,21 +1,20 @@
-//! Names of members in the texts of errors. The service tells them as AWS's API has them, and clients of gRPC know
-//! those of `proto/`.
+//! Translates field names in error messages. The service uses AWS's names, but gRPC clients know those in `proto/`.
 
 use api::Message;
 use types::ApiError;
 
-/// Text behind the path of a member that breaks a constraint.
+/// The text that follows a field path in a constraint violation.
 const BEHIND_A_PATH: &str = "' failed to satisfy constraint: ";
 
-/// The error with the names of `proto/`: `tags.2.member.key` is `tags[2].key`, and `ClientRequestToken` is
-/// `client_request_token`.
+/// Rewrites an error to use protobuf field names: `tags.2.member.key` becomes `tags[2].key`, and `ClientRequestToken`
+/// becomes `client_request_token`.
 pub(crate) fn in_proto(error: ApiError, request: &Message) -> ApiError {
     let mut text = String::with_capacity(error.message.len());
     let (mut rest, mut before) = (&*error.message, "");
     while let Some(start) = rest.find(|c: char| c.is_ascii_alphanumeric()) {
         let (between, word) = rest.split_at(start);
         let end = word.find(|c: char| !c.is_ascii_alphanumeric() && c != '.').unwrap_or(word.len());
-        // The end of a sentence belongs to no name.
+        // A full stop at the end of a sentence is not part of the name.
         let (word, behind) = word.split_at(word[..end].trim_end_matches('.').len());
         text.push_str(between);
         if before == "at" && between == " '" && behind.starts_with(BEHIND_A_PATH) {
@@ -31,12 +30,13 @@ pub(crate) fn in_proto(error: ApiError, request: &Message) -> ApiError {
     ApiError { code: error.code, message: text.into() }
 }
 
-/// Returns whether a word can only be the name of a member: most names of one word are English too.
+/// Returns whether a word is unambiguously a field name. Single-word names are excluded, since most are also English
+/// words.
 fn is_member(word: &str, request: &Message) -> bool {
     word.chars().skip(1).any(char::is_uppercase) && request.fields.iter().any(|field| field.name == word)
 }
 
-/// Appends the path of a member. The entries of lists are counted from 1, as in `google.rpc.BadRequest`.
+/// Appends a field path. List indexes start at 1, as in `google.rpc.BadRequest`.
 fn push_path(text: &mut String, path: &str) {
     for part in path.split('.').filter(|part| *part != "member") {
         if part.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -48,7 +48,7 @@ fn push_path(text: &mut String, path: &str) {
     }
 }
 
-/// The name of a member in `proto/`, by its name in AWS's API. A run of capitals is one word.
+/// Converts an AWS field name to its protobuf name. A run of capitals counts as one word.
 fn in_snake_case(name: &str) -> String {
     let mut snake = String::with_capacity(name.len() + 4);
     let mut characters = name.chars().peekable();

@@ -1,4 +1,4 @@
-//! The methods that are operations: one handler decodes any message, asks the service, and encodes the answer.
+//! The handler for all unary RPCs: it decodes the request, calls the service and encodes the response.
 
 use api::Operation;
 use axum::body::Body;
@@ -18,7 +18,7 @@ use crate::call::Call;
 use crate::encode::{AnswerEncoder, Answered};
 use crate::{decode, field_names};
 
-/// Answers a call of any operation. Other paths have no method.
+/// Handles a call to any operation. Unknown paths get `Unimplemented`.
 pub(crate) async fn handle<U: UseCases>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
     let Some(operation) = Operation::of_path(request.uri().path()) else {
         return Status::unimplemented("").into_http();
@@ -45,7 +45,6 @@ async fn answer<U: UseCases>(
     Ok(response)
 }
 
-/// The codec of an operation's messages.
 #[derive(Clone, Copy)]
 struct OfOperation(&'static Operation);
 
@@ -71,7 +70,7 @@ impl Decoder for OfOperation {
     fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<service::Request>, Status> {
         let message = self.0.request;
         let mut request = service::Request::new(self.0);
-        // tonic hands over the whole message in one piece.
+        // tonic passes the whole message as one contiguous chunk.
         must_be_bounded(message.name, bytes.chunk())?;
         decode::read(bytes.chunk(), message, request.input()).map_err(|_| Status::internal("unreadable"))?;
         bytes.advance(bytes.remaining());

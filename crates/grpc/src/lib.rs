@@ -1,22 +1,23 @@
-//! The gRPC front: the operations that `proto/` declares, for clients with a certificate or an access key.
+//! The gRPC API: the operations declared in `proto/`, for clients with a certificate or an access key.
 //!
-//! The front knows protocol and decides nothing. A message is decoded to an input of [`service::api`]. The client
-//! certificate or the signature names the caller, and [`service`] decides what the caller may do. Every error that
-//! leaves here, tonic's own too, is a status with a `google.rpc.ErrorInfo`; the table of errors is in [`types::error`].
+//! This crate handles only the protocol. It decodes each message into an input of [`service::api`] and identifies the
+//! caller by its client certificate or signature, and [`service`] decides what the caller may do. Every error,
+//! including tonic's own, is returned as a status with a `google.rpc.ErrorInfo`. The error table is in the `types`
+//! crate.
 //!
 //! ```text
-//! middleware          request id; a certificate or a signature; bounds of the body; no status without details
-//! |- frontend         any operation
-//! |  |- decode, encode    messages to inputs, outputs to messages, by the tables of `api`
-//! |  `- field_names       members in the texts of errors
-//! |- watch, backup    the methods that answer with a stream
-//! |- reflection       the declarations in `proto/`, for tools
-//! `- call             caller and region
-//!    |- metadata          what a call may say beside its message
-//!    `- timeout           how long its client waits
+//! guard                   request ID, certificate or signature, body limits, error details
+//! |- unary handler        any operation
+//! |  |- codec                 messages to inputs and outputs to messages, using the tables of `api`
+//! |  `- field names           protobuf field names in error messages
+//! |- watch, backup        the server-streaming methods
+//! |- reflection           the declarations in `proto/`, for tools
+//! `- call                 caller and region
+//!    |- metadata              the metadata keys that a call may send
+//!    `- deadline              how long the client will wait
 //! ```
 //!
-//! Not here: TLS and the certificate's verification (`net`), the generated code and the shape of errors (`proto`).
+//! TLS and certificate verification are in `net`. The generated code and the wire format of errors are in `proto`.
 
 mod backup;
 mod body;
@@ -46,12 +47,12 @@ use crate::backup::BackedUp;
 use crate::watch::Watched;
 use middleware::Guard;
 
-/// The gRPC front over `service`. It answers on every path, so that an unknown method is told so in gRPC.
+/// Returns the gRPC handler for `service`. It responds on every path, so that an unknown method gets a gRPC error.
 pub fn handler(service: Service) -> Handler {
     handler_of(service)
 }
 
-/// Returns whether the front has a service of that name, such as `conclave.secrets.v1.Secrets`.
+/// Returns whether the API has a gRPC service with this name, such as `conclave.secrets.v1.Secrets`.
 pub fn has_service(name: &str) -> bool {
     let is_of_it = |path: &str| {
         let method = path.strip_prefix('/').and_then(|path| path.strip_prefix(name));
@@ -76,7 +77,7 @@ impl<U: Watched + BackedUp> Front<U> {
         let use_cases = &self.use_cases;
         let mut guard = Guard::new(use_cases, &mut request);
         let response = match guard.admit(&mut request).await {
-            // Streams have boxes of their own, so that the future of each other call is smaller.
+            // The streaming handlers are boxed to keep the future small for all other calls.
             Ok(()) => match request.uri().path() {
                 watch::PATH => Box::pin(watch::handle(use_cases, request)).await.map(Body::new),
                 backup::PATH => Box::pin(backup::handle(use_cases, request)).await.map(Body::new),

@@ -1,32 +1,30 @@
-//! Metadata of a call. Each has two names, with and without `x-`, so that nobody has to know which.
+//! gRPC metadata keys. Each is accepted with and without the `x-` prefix, so that callers need not remember which form
+//! to use.
 
 use proto::tonic::metadata::{Ascii, KeyRef, MetadataMap, MetadataValue};
 use proto::{REGION_METADATA, REQUEST_ID_METADATA, SESSION_TOKEN_METADATA};
 use types::ApiError;
 use types::consistency::{AGE_HEADER, APPLIED_INDEX_HEADER, CONSISTENCY_HEADER};
 
-/// Names of one metadatum.
+/// The two spellings of a metadata key.
 pub(crate) type Names = [&'static str; 2];
 
-/// Region of the call.
 pub(crate) const REGION: Names = [REGION_METADATA, "x-conclave-region"];
-/// Token of the session that the call belongs to.
+/// The session token of the call.
 pub(crate) const SESSION_TOKEN: Names = [SESSION_TOKEN_METADATA, "x-conclave-session-token"];
-/// Consistency of a read.
+/// The requested read consistency.
 pub(crate) const CONSISTENCY: Names = [CONSISTENCY_HEADER, "conclave-consistency"];
 
-/// Metadata of answers. A proxy may send them back, and they have no meaning then.
+/// Response metadata keys. A proxy may echo them in a request, where they are ignored.
 const OF_ANSWERS: [&str; 3] = [REQUEST_ID_METADATA, AGE_HEADER, APPLIED_INDEX_HEADER];
 
-/// The values of a metadatum, under either name.
+/// Returns all values of a key, under either spelling.
 pub(crate) fn values(metadata: &MetadataMap, names: Names) -> impl Iterator<Item = &MetadataValue<Ascii>> {
     names.into_iter().flat_map(move |name| metadata.get_all(name))
 }
 
-/// Refuses metadata that only look like those of the API. A misspelt region would mean another secret.
-///
-/// # Errors
-/// Validation.
+/// Rejects unknown `conclave-` metadata keys with a Validation error. Ignoring a misspelled region key would address a
+/// different secret.
 pub(crate) fn must_be_known(metadata: &MetadataMap) -> Result<(), ApiError> {
     let is_known = |name: &str| {
         let is_ours = name.strip_prefix("x-").unwrap_or(name).starts_with("conclave-");

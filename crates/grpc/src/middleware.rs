@@ -1,6 +1,6 @@
-//! The checks that every request of any method passes. It gets an id, it must come with a certificate that the cluster
-//! knows or with the signature of an access key, and its body gets bounds. A status that tonic has made by itself gets
-//! the details that all the others have.
+//! Admission checks for every gRPC request. The guard assigns a request ID, requires a known client certificate or an
+//! access key signature, and limits the body. It also adds the standard error details to statuses that tonic generates
+//! itself.
 
 use std::net::IpAddr;
 
@@ -21,11 +21,11 @@ use crate::call::{RequestId, sender};
 use crate::timeout::AnswerBy;
 
 const NO_CERTIFICATE: &str = "The gRPC API needs a client certificate or a signature, and the call has neither.";
-/// The method for callers who have no credentials yet: the proof is in its message, which is small.
+/// The method for callers that have no credentials yet. Its message, which is small, carries the token.
 const FOR_ANYBODY: &str = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity";
-/// Methods for callers with any certificate, known or not. A sealed node cannot tell who a certificate stands for. The
-/// status of the cluster is asked for in times of trouble: its use case authenticates the caller without a quorum too.
-/// Their messages are small.
+/// Methods that accept any client certificate, known or not. A sealed node cannot map a certificate to a principal.
+/// Cluster status is needed during outages, so its use case authenticates the caller itself, even without a quorum. The
+/// messages of these methods are small.
 const FOR_ANY_CERTIFICATE: [&str; 4] = [
     "/conclave.cluster.v1.Cluster/Status",
     "/conclave.cluster.v1.Seal/SealStatus",
@@ -34,17 +34,17 @@ const FOR_ANY_CERTIFICATE: [&str; 4] = [
 ];
 const REQUEST_ID: HeaderName = HeaderName::from_static(REQUEST_ID_METADATA);
 
-/// The checks of one request, from its head to its answer.
+/// Guards one request, from its headers to its response.
 pub(crate) struct Guard<'a, U> {
     use_cases: &'a U,
     id: RequestId,
     sender: Sender,
-    /// The room of the body. It is held until the answer, since the decoded message is as large.
+    /// The body's memory reservation. It is held until the response, because the decoded message is just as large.
     held: Option<Held>,
 }
 
 impl<'a, U: UseCases> Guard<'a, U> {
-    /// Gives a request that arrives now its id and its deadline.
+    /// Assigns a newly arrived request its ID and deadline.
     pub(crate) fn new(use_cases: &'a U, request: &mut Request) -> Self {
         let id = RequestId::new();
         request.extensions_mut().insert(id.clone());
@@ -54,10 +54,10 @@ impl<'a, U: UseCases> Guard<'a, U> {
         Self { use_cases, id, sender: Sender::of(request), held: None }
     }
 
-    /// Lets the request in, and bounds its body.
+    /// Admits the request and limits its body.
     ///
     /// # Errors
-    /// Errors of authentication; ServiceUnavailable if the node has no room.
+    /// Authentication errors, or ServiceUnavailable if the node has no memory left for requests.
     pub(crate) async fn admit(&mut self, request: &mut Request) -> Result<(), ApiError> {
         let Admitted { held, most } = admit(self.use_cases, request, &self.id).await?;
         let body = request.body_mut();
@@ -66,13 +66,13 @@ impl<'a, U: UseCases> Guard<'a, U> {
         Ok(())
     }
 
-    /// Records the refusal of the request, and makes its answer.
+    /// Audits the rejection of the request and builds its error response.
     pub(crate) fn refuse(&self, error: &ApiError) -> Response {
         self.use_cases.turned_away(&self.sender.turned_away(&self.id), error);
         to_wire_error(error, self.id.as_str()).into_http()
     }
 
-    /// Gives the answer the id of the request, and details if it is an error without them.
+    /// Adds the request ID to the response, and error details to an error that lacks them.
     pub(crate) fn let_out(self, mut response: Response) -> Response {
         if let Some(status) = Status::from_header_map(response.headers())
             && status.code() != Code::Ok
@@ -83,7 +83,7 @@ impl<'a, U: UseCases> Guard<'a, U> {
             }
         }
         if let Ok(mut id) = HeaderValue::from_str(self.id.as_str()) {
-            // No later answer has it, so it is kept out of the connection's table of headers.
+            // The value never repeats, so keep it out of the connection's HPACK table.
             id.set_sensitive(true);
             response.headers_mut().insert(REQUEST_ID, id);
         }
@@ -91,7 +91,7 @@ impl<'a, U: UseCases> Guard<'a, U> {
     }
 }
 
-/// The facts of a request's head that the record of its refusal needs. Copies of them share their bytes.
+/// The request metadata needed to audit a rejection. The values are cheap, reference-counted clones.
 struct Sender {
     uri: Uri,
     user_agent: Option<HeaderValue>,
@@ -129,19 +129,19 @@ impl Sender {
     }
 }
 
-/// A request whose message may come.
+/// A request that is allowed to send its message.
 struct Admitted {
     held: Held,
-    /// Bytes that the message may have.
+    /// Maximum message size, in bytes.
     most: usize,
 }
 
-/// Lets a request in if the node has room for it and its certificate or signature authenticates a principal. No part of
-/// the message is read before, except to check a signature.
+/// Admits a request if the node has memory for it and its certificate or signature authenticates a principal. Until
+/// then, no part of the message is read, except to verify a signature.
 async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId) -> Result<Admitted, ApiError> {
     let is_for_anybody = request.uri().path() == FOR_ANYBODY;
     if is_for_anybody {
-        // Credentials that have ended must not keep a client from new ones.
+        // Expired or revoked credentials must not prevent a client from getting new ones.
         request.extensions_mut().remove::<CallSignature>();
     }
     let connection = request.extensions().get::<ConnectionInfo>();
@@ -164,12 +164,12 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
     Ok(Admitted { held, most: limits::REQUEST_BODY_BYTES })
 }
 
-/// The error of the API that a status of tonic's own stands for: it made it of the method or of the message's frame.
+/// Maps a status that tonic generated, for an unknown method or a bad message frame, to an API error.
 fn explained(status: &Status) -> ApiError {
     match status.code() {
         Code::Unimplemented => ApiError::new(ErrorCode::UnknownOperation, "The method is not one of this service."),
         Code::OutOfRange => body::too_large(limits::REQUEST_BODY_BYTES),
-        // The codec of `proto` has counted the entries.
+        // The codec in `proto` found too many entries.
         Code::InvalidArgument => ApiError::new(ErrorCode::Validation, status.message().to_owned()),
         _ => ApiError::new(ErrorCode::Serialization, "The request message cannot be read."),
     }

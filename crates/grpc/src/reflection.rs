@@ -1,14 +1,14 @@
-//! Server reflection: tools such as `grpcurl` learn the API from the node. The guard lets in only callers that the
-//! cluster knows.
+//! gRPC server reflection, which lets tools such as `grpcurl` discover the API. The guard admits only authenticated
+//! callers.
 
 use proto::DECLARATIONS;
 use proto::tonic::service::Routes;
 use tonic_reflection::server::{Builder, Error};
 
-/// The beginning of the paths of both versions.
+/// Path prefix of both versions of the service.
 pub(crate) const PATHS: &str = "/grpc.reflection.";
 
-/// Adds both versions of the service, as older tools know only the first.
+/// Adds both versions of the reflection service, since older tools support only v1alpha.
 pub(crate) fn added_to(routes: Routes) -> Routes {
     let added = || -> Result<Routes, Error> {
         let builder = || Builder::configure().register_encoded_file_descriptor_set(DECLARATIONS);

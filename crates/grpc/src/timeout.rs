@@ -1,33 +1,32 @@
-//! The time that a client waits for its answer, which gRPC libraries tell in the header `grpc-timeout`.
+//! Client deadlines, which gRPC libraries send in the `grpc-timeout` header.
 //!
-//! A node that cannot serve answers just before the end of that time. So the client learns the reason, and not only
-//! that its deadline is over.
+//! A node that cannot serve a request responds shortly before the deadline, so that the client learns the reason
+//! instead of only `DEADLINE_EXCEEDED`.
 
 use std::time::{Duration, Instant};
 
 use http::HeaderMap;
 
 const HEADER: &str = "grpc-timeout";
-/// The part of the time that the way of the answer may take.
+/// The timeout is divided by this to get the margin reserved for the response's transit.
 const WAY: u32 = 10;
-/// Longest time for that way.
+/// Upper bound on that margin.
 const LONGEST_WAY: Duration = Duration::from_millis(250);
-/// Digits of the header's number, by the specification of gRPC over HTTP/2.
+/// Maximum number of digits in the header, per the gRPC over HTTP/2 specification.
 const DIGITS: usize = 8;
 
-/// Moment at which a call has to be answered.
+/// The time by which the response must be sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AnswerBy(Instant);
 
 impl AnswerBy {
-    /// Reads the headers of a request that arrives now. Without a time that can be read, there is no such moment.
+    /// Computes the deadline of a request that has just arrived. Returns `None` if the header is missing or invalid.
     pub(crate) fn told(headers: &HeaderMap) -> Option<Self> {
         let time = parse(headers.get(HEADER)?.to_str().ok()?)?;
         let way = (time / WAY).min(LONGEST_WAY);
         Instant::now().checked_add(time.saturating_sub(way)).map(Self)
     }
 
-    /// Time until then.
     pub(crate) fn left(self) -> Duration {
         self.0.saturating_duration_since(Instant::now())
     }

@@ -1,5 +1,5 @@
-//! `WatchSecrets`, the method whose answer is a stream: a handler of its own, with the messages of `api` like every
-//! operation.
+//! The server-streaming `WatchSecrets` RPC. It has its own handler, but uses the message tables of `api` like every
+//! other operation.
 
 use std::future::Future;
 
@@ -26,11 +26,10 @@ use crate::call::Call;
 use crate::encode::{AnswerEncoder, Answered};
 use crate::field_names;
 
-/// Path of the method.
 pub(crate) const PATH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
 const LEAVING: &str = "The node ends this connection. The watch goes on over another one.";
 
-/// The service, as far as watches go.
+/// The part of the service that serves watches.
 pub(crate) trait Watched: UseCases {
     fn watch(
         &self,
@@ -47,7 +46,6 @@ impl Watched for Service {
 
 type Messages = BoxStream<'static, Result<Answered, Status>>;
 
-/// Answers a call of the method.
 pub(crate) async fn handle<U: Watched>(use_cases: &U, request: HttpRequest<Body>) -> HttpResponse<AnswerBody> {
     let Some(stream) = Stream::of_path(request.uri().path()) else {
         return Status::unimplemented("").into_http();
@@ -69,7 +67,7 @@ async fn answer<U: Watched>(
     let messages = use_cases.watch(caller, input(message)).await.map_err(&refused)?;
     let left = refused(ApiError::new(ErrorCode::ServiceUnavailable, LEAVING));
     let messages = messages.map(move |message| message.and_then(|message| encoded(message, stream)).map_err(&refused));
-    // A watch ends only with an error, after which nobody asks for more.
+    // A watch ends only with an error, after which the stream is not polled again.
     let messages = messages.take_until(leaving.asked()).chain(once(async move { Err(left) }));
     let mut response = Response::new(messages.boxed());
     response.extensions_mut().insert(Endless);
@@ -91,7 +89,6 @@ fn encoded(message: WatchMessage, stream: &'static Stream) -> Result<Answered, A
     Answered::new(Answer { output: Box::new(message), applied_index: 0, age: None }, stream.response)
 }
 
-/// The codec of the method's messages.
 #[derive(Clone, Copy)]
 struct OfWatch;
 
@@ -115,7 +112,7 @@ impl Decoder for OfWatch {
     type Error = Status;
 
     fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<pb::WatchSecretsRequest>, Status> {
-        // tonic hands over the whole message in one piece.
+        // tonic passes the whole message as one contiguous chunk.
         must_be_bounded("conclave.secrets.v1.WatchSecretsRequest", bytes.chunk())?;
         pb::WatchSecretsRequest::decode(bytes).map(Some).map_err(|_| Status::internal("unreadable"))
     }

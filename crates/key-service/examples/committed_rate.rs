@@ -1,5 +1,5 @@
-//! Holds the encryption of this crate against plain XChaCha20-Poly1305 of the crate `chacha20poly1305`, on one core:
-//! `cargo xtask bench crypto`.
+//! Compares this crate's encryption with plain XChaCha20-Poly1305 from the `chacha20poly1305` crate, on one core. Run
+//! it with `cargo xtask bench crypto`.
 #![allow(clippy::print_stdout, reason = "printing the figures is what it is for")]
 
 use std::hint::black_box;
@@ -13,14 +13,14 @@ use types::{AccountId, ClusterId, KeyId, Namespace, Plaintext, Region, SecretArn
 const BYTES: usize = 1_024;
 const OPERATIONS: u32 = 20_000;
 const ROUNDS: usize = 15;
-/// The least rate of the key-committing encryption, as a part of the plain one's.
+/// Minimum throughput of key-committing encryption, as a fraction of plain encryption.
 const BAR: f64 = 0.6;
 
-/// An operation that encrypts and decrypts once.
+/// A benchmark whose operation encrypts and decrypts once.
 struct Measured<'a> {
     name: &'static str,
     operation: Box<dyn FnMut() + 'a>,
-    /// The time of one operation in each round.
+    /// Mean time per operation in each round.
     rounds: Vec<Duration>,
 }
 
@@ -78,7 +78,7 @@ fn main() {
             black_box(barrier.open(SealedKind::StateRecord, &[0; 17], &sealed).expect("it was sealed here"));
         }),
     ];
-    // The runs take turns, so that other work of the machine slows all of them.
+    // Interleave the benchmarks, so that background load affects them equally.
     for _ in 0..ROUNDS {
         measured.iter_mut().for_each(Measured::round);
     }

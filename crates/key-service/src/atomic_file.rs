@@ -1,23 +1,23 @@
-//! Writing a small file so that it is there, whole, after a power failure.
+//! Crash-safe writes of small files.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// Creates `path` with mode 0600 and makes file and directory entry durable.
+/// Creates `path` with mode 0600 and syncs both the file and its directory entry.
 ///
 /// # Errors
-/// `AlreadyExists` if there is such a file; after any other error no file is left behind.
+/// `AlreadyExists` if the file exists. Other errors leave no file behind.
 pub(crate) fn create_durable(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     write_and_sync(file, bytes).and_then(|()| sync_parent(path)).inspect_err(|_| {
-        // The first error is the one to report.
+        // Report the original error, not a failed cleanup.
         let _ = fs::remove_file(path);
     })
 }
 
-/// Replaces `path` with a file of mode 0600: after a crash there is the old file or the new one, whole.
+/// Atomically and durably replaces `path` with a file of mode 0600. A crash leaves either the old or the new file.
 pub(crate) fn replace_durable(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = temporary_name(path);
     match fs::remove_file(&temporary) {

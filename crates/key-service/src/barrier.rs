@@ -1,14 +1,14 @@
-//! The unsealed barrier terms, and the records that they seal.
+//! The encryption barrier: the unsealed barrier key terms and the format of the records that they encrypt.
 //!
-//! A record is `version u8 = 1 | term u32 | nonce 24 | ciphertext | tag 16`, XChaCha20-Poly1305 under a subkey of the
-//! term. Its AAD is `version | term | cluster id 16 | kind u8 | key length u32 | key`: a record opens only in the
-//! cluster, as the kind and under the key that it was sealed for.
+//! A sealed record is `version u8 = 1 | term u32 | nonce 24 | ciphertext | tag 16`, encrypted with XChaCha20-Poly1305
+//! under a subkey of the term. Its AAD is `version | term | cluster id 16 | kind u8 | key length u32 | key`, so it
+//! decrypts only for the cluster, kind and record key that it was sealed with.
 //!
-//! Nonces are random: with 192 bits two are equal after some 2^96 records, so terms need no counter.
+//! Nonces are random. With 192 bits, a collision takes about 2^96 records, so terms need no nonce counter.
 //!
-//! A term reaches running nodes as a *successor*: `number u32 | record`, where the plaintext of the record is the two
-//! subkeys of the term, sealed under the term before it as [`SealedKind::BarrierTerm`] under the number. So a node that
-//! holds one term can open all later ones; only a start needs the root key.
+//! A new term reaches running nodes as a *successor*: `number u32 | record`. The sealed record holds the new term's two
+//! subkeys, encrypted under the previous term with kind [`SealedKind::BarrierTerm`] and the term number as record key.
+//! A node that holds one term can therefore decrypt all later ones, and needs the root key only at startup.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -29,102 +29,95 @@ use crate::xchacha::{self, NONCE_BYTES, TAG_BYTES};
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 1 + 4 + NONCE_BYTES;
 const AAD_FIXED_BYTES: usize = 1 + 4 + 16 + 1 + 4;
-/// AADs up to this size are built on the stack; record keys are far shorter.
+/// AADs up to this size are built on the stack. Record keys are usually much shorter.
 const AAD_INLINE_BYTES: usize = 128;
 
-/// The kind of a sealed record. The numbers stand in AADs and are never used again.
+/// The kind of a sealed record. The discriminants are part of the AAD and must never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum SealedKind {
-    /// The payload of a log entry.
     LogPayload = 1,
-    /// A record of the state store.
     StateRecord = 2,
-    /// A chunk of a snapshot stream.
     SnapshotChunk = 3,
-    /// The head of a checkpoint.
     CheckpointHead = 4,
-    /// The secret half of an access key.
+    /// A secret access key.
     AccessKeySecret = 5,
-    /// The key of the fingerprints, see [`crate::IdempotencyKey`].
+    /// The key for request fingerprints. See [`crate::IdempotencyKey`].
     IdempotencyKey = 6,
-    /// A NextToken of a listing.
+    /// A pagination token.
     NextToken = 7,
     /// The first proposal of a new cluster.
     Bootstrap = 8,
-    /// Key material of a customer key.
+    /// The key material of a customer key.
     KeyMaterial = 9,
-    /// The subkeys of a newer barrier term.
+    /// The subkeys of a newer barrier key term.
     BarrierTerm = 10,
-    /// The claims in the token of a session.
+    /// The claims in a session token.
     SessionToken = 23,
-    /// The seed of an MFA device.
     MfaSeed = 24,
-    /// A proposal on its way from a follower to the leader.
+    /// A proposal that a follower forwards to the leader.
     ForwardedProposal = 25,
-    /// Terms of a node's own, see [`Barrier::seal_own`].
+    /// Node-local barrier key terms. See [`Barrier::seal_own`].
     OwnTerms = 30,
-    /// Records of the audit trail that follow each other.
+    /// A run of consecutive audit records.
     AuditRun = 31,
-    /// Such records, compressed, in a file of the archive.
+    /// A compressed block of audit records in an archive file.
     AuditBlock = 32,
-    /// The table of such a file.
+    /// The block table of an audit archive file.
     AuditTable = 33,
-    /// Requests that have begun and whose records are not written yet.
+    /// Intent records: requests that have started but whose audit records are not written yet.
     AuditBeginnings = 34,
-    /// Credential for the API server that reviews the tokens of an identity provider.
+    /// The credential for the API server that reviews an identity provider's tokens.
     ReviewCredential = 40,
-    /// The private key of an authority that signs certificates.
+    /// The private key of a CA.
     AuthorityKey = 45,
-    /// The proof that the clear part of a backup belongs to the sealed one.
+    /// Authenticates the plaintext part of a backup against its encrypted part.
     BackupProof = 60,
-    /// The cookie of a session of the console, or a link that begins one.
+    /// A console session cookie or sign-in link.
     ConsoleTicket = 70,
 }
 
-/// The reason why a sealed record did not open.
+/// Why a sealed record could not be decrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// Fewer bytes than header and tag have.
+    /// Shorter than the header and tag.
     #[error("the sealed record is cut short")]
     TooShort,
-    /// A format that this build does not know.
     #[error("the sealed record has unknown format version {0}")]
     UnknownVersion(u8),
-    /// Sealed under a term that this keyring does not hold.
     #[error("the sealed record names barrier term {0}, which the keyring does not hold")]
     UnknownTerm(u32),
-    /// Changed, or sealed for another cluster, kind or key.
+    /// Modified, or sealed for another cluster, kind or record key.
     #[error("the sealed record is not authentic in this place")]
     NotAuthentic,
-    /// Authentic, but not of the form that its kind has.
+    /// Authentic, but the plaintext is not valid for its kind.
     #[error("the sealed record does not have the form of its kind")]
     Malformed,
 }
 
-/// Bytes of the two subkeys of a term, one after the other.
+/// Combined length of a term's two subkeys.
 pub(crate) const SUBKEYS_BYTES: usize = 64;
 
-/// One term with its subkeys; the term's own key is not kept.
+/// A barrier key term. Only the subkeys are retained, not the term's key.
 pub(crate) struct Term {
     pub(crate) number: u32,
     records: LockedKey,
     pub(crate) keys: LockedKey,
-    /// Records that this process has sealed under it.
+    /// Number of records sealed under this term.
     sealed: AtomicU64,
 }
 
-/// The unsealed barrier of a node: every term that can be read, the newest of which seals.
+/// A node's unsealed encryption barrier. All its key terms can decrypt, and the newest one encrypts.
 ///
-/// It is shared behind an `Arc` and takes new terms while it is in use; dropping the last one zeroizes the terms.
+/// It is shared through an `Arc` and accepts new terms while in use. Dropping the last reference zeroizes the terms.
 pub struct Barrier {
     cluster: ClusterId,
-    /// In the order of their numbers, never empty; replaced as a whole.
+    /// Sorted by number and never empty. Replaced atomically.
     terms: ArcSwap<Vec<Arc<Term>>>,
 }
 
 impl Barrier {
-    /// A barrier of one new term that is not written to any disk: records under it are lost with it. For tests.
+    /// Creates a barrier with one random term that is never persisted, so its records are lost with it. For tests.
     pub fn ephemeral(cluster: ClusterId) -> Self {
         Self::from_first_term(cluster, 1, &random::key())
     }
@@ -137,12 +130,12 @@ impl Barrier {
         Self { cluster, terms: ArcSwap::from_pointee(vec![Arc::new(term)]) }
     }
 
-    /// Adds a term, which seals from now on if its number is the highest.
+    /// Adds a term, which becomes the active one if its number is the highest.
     pub(crate) fn insert_term(&self, number: u32, key: &LockedKey) {
         self.insert(Arc::new(Term::new(number, key)));
     }
 
-    /// Adds a term; one that is there already stays as it is.
+    /// Adds a term unless one with the same number exists.
     pub(crate) fn insert(&self, term: Arc<Term>) {
         self.terms.rcu(|terms| {
             let mut terms = Vec::clone(terms);
@@ -153,44 +146,43 @@ impl Barrier {
         });
     }
 
-    /// The cluster that every record is bound to.
+    /// Returns the cluster that every sealed record is bound to.
     pub const fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
-    /// The number of the term that new records are sealed under.
+    /// Returns the number of the term that encrypts new records.
     pub fn active_term(&self) -> u32 {
         self.active().number
     }
 
-    /// The numbers of the terms, in order.
+    /// Returns the term numbers in ascending order.
     pub fn terms(&self) -> Vec<u32> {
         self.terms.load().iter().map(|term| term.number).collect()
     }
 
-    /// The number of the oldest term.
     pub fn oldest_term(&self) -> u32 {
         self.terms.load().first().map_or(0, |term| term.number)
     }
 
-    /// Number of records that were sealed under the active term, by this process and by earlier ones as far as
-    /// [`Self::count_from`] was told; see [`crate::TermBounds`].
+    /// Returns how many records were sealed under the active term, including those of earlier processes as reported to
+    /// [`Self::count_from`]. See [`crate::TermBounds`].
     pub fn sealed_by_active_term(&self) -> u64 {
         self.active().sealed.load(Ordering::Relaxed)
     }
 
-    /// Adds what was sealed under a term before this process began to the count of that term.
+    /// Adds the `records` that earlier processes sealed under term `number` to its count.
     pub fn count_from(&self, number: u32, records: u64) {
         if let Some(term) = self.term(number) {
             term.sealed.fetch_add(records, Ordering::Relaxed);
         }
     }
 
-    /// The terms up to that one, in a barrier that takes no later ones: a keyring that ends with the term opens all
-    /// that it seals.
+    /// Returns a separate barrier with the terms up to `newest`. It does not receive later terms, so a keyring that
+    /// ends at `newest` can decrypt everything that it seals.
     ///
     /// # Errors
-    /// [`OpenError::UnknownTerm`] if the term is not here.
+    /// [`OpenError::UnknownTerm`] if this barrier does not hold `newest`.
     pub fn up_to(&self, newest: u32) -> Result<Self, OpenError> {
         let held = self.held();
         let terms: Vec<Arc<Term>> = held.iter().filter(|term| term.number <= newest).cloned().collect();
@@ -200,10 +192,10 @@ impl Barrier {
         Ok(Self { cluster: self.cluster, terms: ArcSwap::from_pointee(terms) })
     }
 
-    /// Lets go of the terms before `oldest`, but never of the newest one.
+    /// Drops the terms before `oldest`, always keeping the newest term.
     ///
     /// # Correctness
-    /// What is sealed under them cannot be opened any more, by this node nor by those that it gives its terms to.
+    /// Records sealed under those terms can no longer be decrypted, by this node or by nodes that receive its terms.
     pub fn retire_before(&self, oldest: u32) {
         self.terms.rcu(|terms| {
             let newest = terms.last().map_or(0, |term| term.number);
@@ -212,10 +204,10 @@ impl Barrier {
         });
     }
 
-    /// The newest term of `newer`, for those that hold the newest of this barrier; `None` when that is not older.
+    /// Encrypts the active term of `newer` under this barrier's active term. Returns `None` if it is not newer.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn seal_successor(&self, newer: &Self) -> Option<Vec<u8>> {
         let (under, new) = (self.active(), newer.active());
         if new.number <= under.number {
@@ -233,13 +225,13 @@ impl Barrier {
         Some(successor)
     }
 
-    /// Takes what [`Self::seal_successor`] made into use, if this barrier does not hold the term already; its number.
+    /// Installs a term from [`Self::seal_successor`], unless it is already present, and returns its number.
     ///
     /// # Correctness
-    /// The term seals from now on, so the keyring that holds it must be on disk before.
+    /// The term encrypts new records immediately, so a keyring that contains it must already be durable.
     ///
     /// # Errors
-    /// [`OpenError`], of which [`OpenError::UnknownTerm`] means that the term before it is not here.
+    /// [`OpenError::UnknownTerm`] if this barrier lacks the preceding term.
     pub fn admit_successor(&self, successor: &[u8]) -> Result<u32, OpenError> {
         let (number, record) = successor.split_first_chunk::<4>().ok_or(OpenError::TooShort)?;
         let term = u32::from_le_bytes(*number);
@@ -252,34 +244,31 @@ impl Barrier {
         Ok(term)
     }
 
-    /// Takes every term of `other` that is not here.
+    /// Installs every term of `other` that is missing here.
     ///
     /// # Correctness
-    /// As with [`Self::admit_successor`], the keyring that holds them must be on disk before.
+    /// As for [`Self::admit_successor`], a keyring that contains the terms must already be durable.
     pub fn adopt(&self, other: &Self) {
         for term in other.held().iter() {
             self.insert(term.clone());
         }
     }
 
-    /// Returns whether a chain leads to a term that is not here.
-    ///
-    /// # Errors
-    /// [`OpenError::Malformed`] for bytes that are no chain.
+    /// Returns whether a successor chain ends in a term that this barrier does not hold.
     pub fn lacks(&self, chain: &[u8]) -> Result<bool, OpenError> {
         let Some(last) = successors(chain)?.pop() else { return Ok(false) };
         let number = last.first_chunk::<4>().ok_or(OpenError::TooShort)?;
         Ok(self.term(u32::from_le_bytes(*number)).is_none())
     }
 
-    /// Takes the terms of a chain of successors, oldest first: `(length u16 | successor)*`. Links to terms that are
-    /// retired here are passed over: the chain is that of an older keyring.
+    /// Installs the terms of a successor chain, `(length u16 | successor)*`, oldest first. Links to terms that this
+    /// barrier has retired are skipped, since they come from an older keyring.
     ///
     /// # Correctness
-    /// As with [`Self::admit_successor`].
+    /// As for [`Self::admit_successor`].
     ///
     /// # Errors
-    /// [`OpenError`], of which [`OpenError::UnknownTerm`] means that not even the chain's first term is here.
+    /// [`OpenError::UnknownTerm`] if this barrier lacks the term at which the chain starts.
     pub fn admit_chain(&self, chain: &[u8]) -> Result<(), OpenError> {
         for successor in successors(chain)? {
             let number = successor.first_chunk::<4>().ok_or(OpenError::TooShort)?;
@@ -290,10 +279,10 @@ impl Barrier {
         Ok(())
     }
 
-    /// The chain with the newest term of `newer` at its end, if that is newer than those here.
+    /// Returns `chain` with the active term of `newer` appended, if that is newer than this barrier's.
     ///
     /// # Panics
-    /// As [`Self::seal_successor`].
+    /// If the OS random number generator fails.
     pub fn extend_chain(&self, chain: &[u8], newer: &Self) -> Vec<u8> {
         let mut chain = chain.to_vec();
         if let Some(successor) = self.seal_successor(newer) {
@@ -302,10 +291,7 @@ impl Barrier {
         chain
     }
 
-    /// The chain without the links that terms before `oldest` seal: no node needs them any more.
-    ///
-    /// # Errors
-    /// [`OpenError`] for bytes that are no chain.
+    /// Removes the links that are encrypted under terms before `oldest`, which no node needs any more.
     pub fn cut_chain(chain: &[u8], oldest: u32) -> Result<Vec<u8>, OpenError> {
         let mut cut = Vec::with_capacity(chain.len());
         for successor in successors(chain)? {
@@ -325,18 +311,15 @@ impl Barrier {
         self.terms.load().last().expect("a barrier has a term").clone()
     }
 
-    /// Seals `plaintext` as a record of `kind` under `key`.
+    /// Encrypts `plaintext` as a sealed record, bound to `kind` and the record key `key`.
     ///
     /// # Panics
-    /// When the operating system has no randomness, or `key` has 4 GiB.
+    /// If the OS random number generator fails, or `key` is 4 GiB or longer.
     pub fn seal(&self, kind: SealedKind, key: &[u8], plaintext: &[u8]) -> Vec<u8> {
         self.seal_behind(&[], kind, key, plaintext)
     }
 
-    /// Seals `plaintext` as [`Self::seal`] does, and puts `front` before the record as it is.
-    ///
-    /// # Panics
-    /// As [`Self::seal`].
+    /// Like [`Self::seal`], but prepends `front` to the result unchanged.
     pub fn seal_behind(&self, front: &[u8], kind: SealedKind, key: &[u8], plaintext: &[u8]) -> Vec<u8> {
         self.seal_under(&self.active(), &random::bytes(), front, kind, key, plaintext)
     }
@@ -365,10 +348,8 @@ impl Barrier {
         sealed
     }
 
-    /// Opens a record that was sealed as `kind` under `key` in this cluster.
-    ///
-    /// # Errors
-    /// [`OpenError`]; no other term than the named one is tried.
+    /// Decrypts a record that was sealed in this cluster with the same `kind` and `key`. Only the term in its header is
+    /// tried.
     pub fn open(&self, kind: SealedKind, key: &[u8], sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
         let mut reader = Reader::new(sealed);
         match reader.u8().ok_or(OpenError::TooShort)? {
@@ -387,12 +368,11 @@ impl Barrier {
         Ok(plaintext)
     }
 
-    /// The term under which keys are sealed from now on.
+    /// Returns the term that wraps new keys.
     pub(crate) fn active_key_sealing_term(&self) -> Arc<Term> {
         self.active()
     }
 
-    /// A term under which keys were sealed.
     pub(crate) fn term(&self, number: u32) -> Option<Arc<Term>> {
         let terms = self.terms.load();
         let place = terms.binary_search_by_key(&number, |term| term.number).ok()?;
@@ -417,7 +397,7 @@ impl Barrier {
     }
 }
 
-/// The term that a barrier record's header names; nothing is checked by that.
+/// Returns the barrier key term in a sealed record's header, without authenticating it.
 pub fn record_term(sealed: &[u8]) -> Option<u32> {
     let mut reader = Reader::new(sealed);
     reader.u8().filter(|version| *version == VERSION)?;
@@ -444,7 +424,7 @@ impl Term {
         }
     }
 
-    /// Takes what [`Self::subkeys`] gave.
+    /// The inverse of [`Self::subkeys`].
     pub(crate) fn from_subkeys(number: u32, subkeys: &[u8; SUBKEYS_BYTES]) -> Self {
         let (records, keys) = subkeys.split_at(SUBKEYS_BYTES / 2);
         let copy = |half: &[u8]| {
@@ -710,7 +690,7 @@ mod tests {
         assert_eq!(barriers[1].terms(), [1, 2, 3]);
         assert_eq!(barriers[0].admit_chain(&cut), Err(OpenError::UnknownTerm(2)));
         assert_eq!(Barrier::cut_chain(&chain, 3), Ok(Vec::new()));
-        // A log that is applied again brings the chain of an older keyring.
+        // Replaying the log supplies the chain of an older keyring.
         barriers[2].retire_before(3);
         barriers[2].admit_chain(&chain).unwrap();
         assert_eq!(barriers[2].terms(), [3]);

@@ -1,7 +1,8 @@
-//! Ciphertext blobs: what Encrypt and GenerateDataKey give to callers, and Decrypt takes back.
+//! KMS ciphertext blobs, which Encrypt and GenerateDataKey return and Decrypt accepts.
 //!
-//! A blob is the key blob of `committing_aead.rs`, sealed by key material, with the canonical encryption context as AAD. Its
-//! header says which key and which material; the wrapped data keys of secrets have the same form.
+//! A blob is a key blob of the key-committing mode, encrypted under key material with the canonical encryption context
+//! as AAD. Its header identifies the key and the material version. The wrapped data keys of secrets use the same
+//! format.
 
 use types::{AccountId, KeyId, Plaintext};
 
@@ -11,30 +12,28 @@ use crate::encoding::Reader;
 use crate::key_material::KeyMaterial;
 use crate::random;
 
-/// Bytes of a ciphertext blob, by the model of KMS.
+/// Maximum size of a ciphertext blob, from the KMS API model.
 pub const MAX_BYTES: usize = 6_144;
-/// Bytes that a blob has more than its plaintext.
+/// How much larger a blob is than its plaintext.
 pub const OVERHEAD_BYTES: usize = committing_aead::KEY_BLOB_OVERHEAD;
 
-/// The key that a ciphertext blob names.
+/// The key identified by a ciphertext blob's header.
 ///
 /// # Correctness
-/// Anybody can write these bytes: they tell where to look, and only [`KeyMaterial::decrypt`] tells that they are true.
+/// The header is unauthenticated and only serves to look up the key. It is verified by [`KeyMaterial::decrypt`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlobHeader {
-    /// The account of the key.
     pub account: AccountId,
-    /// The key.
     pub key: KeyId,
-    /// The number of its material.
+    /// The version of the key material.
     pub material: u32,
 }
 
 impl BlobHeader {
-    /// Reads the header of a blob.
+    /// Parses the header of a blob.
     ///
     /// # Errors
-    /// [`Refused`] for what is no blob of key material, or has a length that no blob has.
+    /// [`Refused`] if the blob was not encrypted under key material or has an invalid length.
     pub fn parse(blob: &[u8]) -> Result<Self, Refused> {
         const NOT_ONE: Refused = Refused(Cause::Format);
         if !(OVERHEAD_BYTES + 1..=MAX_BYTES).contains(&blob.len()) {
@@ -51,13 +50,13 @@ impl BlobHeader {
 }
 
 impl KeyMaterial {
-    /// Encrypts a plaintext of 1 byte to `MAX_BYTES - OVERHEAD_BYTES`; the blob opens only with an equal context.
+    /// Encrypts `plaintext`. Decryption requires the same context.
     ///
     /// # Errors
-    /// [`Refused`] for a plaintext of another length.
+    /// [`Refused`] if `plaintext` is empty or longer than `MAX_BYTES - OVERHEAD_BYTES`.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn encrypt(&self, context: &EncryptionContext, plaintext: &Plaintext) -> Result<Vec<u8>, Refused> {
         self.encrypt_with(&random::bytes(), context, plaintext)
     }
@@ -75,10 +74,8 @@ impl KeyMaterial {
         Ok(committing_aead::seal_blob(salt, &self.name(), self.secret(), context.canonical(), plaintext))
     }
 
-    /// Decrypts what [`Self::encrypt`] encrypted under this material with an equal context.
-    ///
-    /// # Errors
-    /// [`Refused`]; it does not say which of key, context and bytes was wrong.
+    /// Decrypts a blob from [`Self::encrypt`]. The error does not reveal whether the key, the context or the ciphertext
+    /// was wrong.
     pub fn decrypt(&self, context: &EncryptionContext, blob: &[u8]) -> Result<Plaintext, Refused> {
         if !(OVERHEAD_BYTES + 1..=MAX_BYTES).contains(&blob.len()) {
             return Err(Refused(Cause::Format));
@@ -123,7 +120,7 @@ mod tests {
         assert_eq!(material.decrypt(&context(), blob).unwrap().expose_secret(), plaintext.expose_secret());
     }
 
-    /// A flipped bit is refused before anything is decrypted, unless it is in the ciphertext itself or its tag.
+    /// A bit flip outside the ciphertext and tag is rejected before anything is decrypted.
     #[test]
     fn every_flipped_bit_of_blob_and_context_is_refused() {
         let (material, context) = (material(), context());

@@ -1,4 +1,4 @@
-//! Suite 0x01, `XC20P-HKDF-SHA256-COMMIT`: the key-committing mode of everything that wraps a key, and of values.
+//! Suite 0x01, `XC20P-HKDF-SHA256-COMMIT`: the key-committing encryption mode for all wrapped keys and secret values.
 //!
 //! ```text
 //! salt = random[32]
@@ -12,12 +12,12 @@
 //! value blob = version u8 = 1 | suite u8 | salt 32 | commitment 32 | ct | tag 16
 //! ```
 //!
-//! A key blob names the key that sealed it. A value is the only thing under its data key, which stands beside
-//! it, so its header names none.
+//! A key blob's header identifies the wrapping key. A value blob's does not, because each value has its own data key,
+//! which is stored next to it.
 //!
-//! Why commit: for any two Poly1305 keys one ciphertext with one tag can be computed that opens under both
-//! ("invisible salamanders"). The commitment is compared in constant time before the ciphertext is touched.
-//! The encryption key is used once, so the nonce may come from the same derivation.
+//! The commitment is needed because, for any two Poly1305 keys, one can compute a ciphertext and tag that are valid
+//! under both ("invisible salamanders"). It is compared in constant time before the ciphertext is processed. Each
+//! encryption key is used once, so the nonce can come from the same derivation.
 
 use hkdf::Hkdf;
 use sha2::{Digest, Sha256};
@@ -36,52 +36,52 @@ const LABEL: &[u8] = b"sm/keyservice/v1";
 pub(crate) const SALT_BYTES: usize = 32;
 const COMMITMENT_BYTES: usize = 32;
 const KEY_PREFIX_BYTES: usize = 2 + 1 + 1 + 1 + 12 + 16 + 4;
-/// Bytes that a key blob has more than what is in it.
+/// How much larger a key blob is than its plaintext.
 pub(crate) const KEY_BLOB_OVERHEAD: usize = KEY_PREFIX_BYTES + SALT_BYTES + COMMITMENT_BYTES + TAG_BYTES;
 const VALUE_PREFIX: &[u8; 2] = &[VERSION, SUITE];
 
-/// The ciphertext was refused.
+/// A ciphertext was rejected.
 ///
-/// A caller of the API learns no more than that; the reason is for operators and tests and shows in `Debug` only.
+/// API callers learn nothing more. The cause is for operators and tests, and appears only in `Debug`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the ciphertext was refused")]
 pub struct Refused(pub(crate) Cause);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// A blob of another form, version or suite.
+    /// Wrong format, version or suite.
     Format,
-    /// Sealed under a key that is not at hand.
+    /// Encrypted under a different or unavailable key.
     OtherKey,
-    /// Another key, salt or AAD.
+    /// Wrong key, salt or AAD.
     Commitment,
-    /// The right key, but changed bytes.
+    /// The key is correct, but the blob was modified.
     Tag,
 }
 
-/// The sort of key that sealed a key blob. The numbers are never used again.
+/// The kind of key that encrypted a key blob. The discriminants must never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum KeyKind {
-    /// The key of a root-key provider; wraps the root key.
+    /// A root-key provider's key, which wraps the root key.
     Provider = 1,
-    /// The root key; wraps barrier terms.
+    /// The root key, which wraps barrier key terms.
     Root = 2,
-    /// A barrier term; wraps key material.
+    /// A barrier key term, which wraps key material.
     Term = 3,
-    /// Key material; wraps data keys.
+    /// Key material, which wraps data keys.
     Material = 4,
 }
 
-/// The key that sealed a blob, by name.
+/// Identifies the key that encrypted a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SealingKey {
     pub(crate) kind: KeyKind,
-    /// Zero for keys that belong to no account.
+    /// `None`, encoded as zeros, for keys that belong to no account.
     pub(crate) account: Option<AccountId>,
-    /// The key's UUID, or the cluster's id for root key and terms, or zero.
+    /// The key's UUID, the cluster ID for the root key and barrier key terms, or zero.
     pub(crate) id: [u8; 16],
-    /// The number of the material or of the term, or 0.
+    /// The material version, the barrier key term number, or 0.
     pub(crate) number: u32,
 }
 
@@ -98,7 +98,7 @@ impl SealingKey {
         out
     }
 
-    /// Reads the name of the sealing key from the front of a key blob; nothing is checked by that.
+    /// Parses the key identifier at the start of a key blob, without authenticating it.
     pub(crate) fn parse(reader: &mut Reader<'_>) -> Option<Self> {
         if reader.array::<2>()? != MAGIC || reader.array::<2>()? != &[VERSION, SUITE] {
             return None;
@@ -116,7 +116,7 @@ impl SealingKey {
     }
 }
 
-/// The twelve digits of an account in ASCII.
+/// Formats an account ID as 12 ASCII digits.
 pub(crate) fn account_digits(mut number: u64) -> [u8; 12] {
     let mut digits = [b'0'; 12];
     for digit in digits.iter_mut().rev() {
@@ -126,14 +126,14 @@ pub(crate) fn account_digits(mut number: u64) -> [u8; 12] {
     digits
 }
 
-/// The number that a key blob's header gives for its sealing key; nothing is checked by that.
+/// Returns the `number` field of a key blob's header, without authenticating it.
 pub(crate) fn sealing_number(blob: &[u8]) -> Result<u32, Refused> {
     let mut reader = Reader::new(blob);
     reader.take(KEY_PREFIX_BYTES - 4).ok_or(Refused(Cause::Format))?;
     reader.u32().ok_or(Refused(Cause::Format))
 }
 
-/// Wraps a 32-byte key under `key`, whose name goes into the header.
+/// Wraps a 32-byte key under `key`. `by` identifies `key` in the header.
 pub(crate) fn wrap_key(
     salt: &[u8; SALT_BYTES],
     by: &SealingKey,
@@ -144,7 +144,7 @@ pub(crate) fn wrap_key(
     seal(salt, &by.prefix(), key, aad, wrapped.expose_secret())
 }
 
-/// Unwraps what [`wrap_key`] wrapped under the key of the same name.
+/// Unwraps a key from [`wrap_key`]. The header must match `by`.
 pub(crate) fn unwrap_key(by: &SealingKey, key: &LockedKey, aad: &[u8], blob: &[u8]) -> Result<LockedKey, Refused> {
     let parts = split(&by.prefix(), blob)?;
     if parts.ciphertext.len() != 32 {
@@ -153,7 +153,7 @@ pub(crate) fn unwrap_key(by: &SealingKey, key: &LockedKey, aad: &[u8], blob: &[u
     LockedKey::born(|out| open_into(&parts, key, aad, out))
 }
 
-/// Seals a few bytes under a key that many use, whose name goes into the header.
+/// Encrypts a short plaintext under a long-lived key. `by` identifies `key` in the header.
 pub(crate) fn seal_blob(
     salt: &[u8; SALT_BYTES],
     by: &SealingKey,
@@ -164,7 +164,7 @@ pub(crate) fn seal_blob(
     seal(salt, &by.prefix(), key, aad, plaintext)
 }
 
-/// Opens what [`seal_blob`] sealed under the key of the same name.
+/// Decrypts a blob from [`seal_blob`]. The header must match `by`.
 pub(crate) fn open_blob(
     by: &SealingKey,
     key: &LockedKey,
@@ -177,12 +177,12 @@ pub(crate) fn open_blob(
     Ok(plaintext)
 }
 
-/// Seals a value under its data key.
+/// Encrypts a secret value under its data key.
 pub(crate) fn seal_value(salt: &[u8; SALT_BYTES], key: &LockedKey, aad: &[u8], value: &[u8]) -> Vec<u8> {
     seal(salt, VALUE_PREFIX, key, aad, value)
 }
 
-/// Opens what [`seal_value`] sealed.
+/// Decrypts a blob from [`seal_value`].
 pub(crate) fn open_value(key: &LockedKey, aad: &[u8], blob: &[u8]) -> Result<Zeroizing<Vec<u8>>, Refused> {
     let parts = split(VALUE_PREFIX, blob)?;
     let mut value = Zeroizing::new(vec![0; parts.ciphertext.len()]);
@@ -204,7 +204,7 @@ fn seal(salt: &[u8; SALT_BYTES], prefix: &[u8], key: &LockedKey, aad: &[u8], pla
     blob
 }
 
-/// A blob whose prefix is the expected one.
+/// The fields of a blob whose prefix has been checked.
 struct Parts<'a> {
     header: &'a [u8],
     salt: &'a [u8; SALT_BYTES],

@@ -1,40 +1,34 @@
-//! Encryption contexts: what a data key is bound to beside its key.
+//! Encryption contexts: key-value pairs that a wrapped data key is cryptographically bound to.
 
 use types::{SecretArn, VersionId};
 
 use crate::encoding::{length, put_prefixed};
 
-/// Bytes of an encryption context in its canonical form.
+/// Maximum size of an encryption context in canonical form.
 pub const CONTEXT_BYTES: usize = 8 << 10;
 
-/// A set of pairs that is no encryption context.
+/// Why a set of pairs is not a valid encryption context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ContextError {
-    /// A pair without a key.
     #[error("an encryption context has no empty keys")]
     EmptyKey,
-    /// Two pairs with one key.
     #[error("an encryption context has each key once")]
     DuplicateKey,
-    /// More than [`CONTEXT_BYTES`].
     #[error("an encryption context has at most {CONTEXT_BYTES} bytes")]
     TooLarge,
 }
 
-/// String pairs that must be given again, exactly, to unwrap a data key.
+/// String pairs that must be supplied again, exactly, to unwrap a data key.
 ///
-/// Kept in the canonical form `count u16 | (key length u16 | key | value length u16 | value)*`, sorted by the UTF-8
-/// bytes of the keys, without any normalisation. No context and the empty context are the same.
+/// Stored in the canonical form `count u16 | (key length u16 | key | value length u16 | value)*`, sorted by the UTF-8
+/// bytes of the keys, without Unicode normalization. An absent context equals an empty one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EncryptionContext {
     canonical: Vec<u8>,
 }
 
 impl EncryptionContext {
-    /// Makes a context from its pairs, in any order.
-    ///
-    /// # Errors
-    /// The rule that the pairs break.
+    /// Creates a context from pairs in any order.
     pub fn new(pairs: &[(&str, &str)]) -> Result<Self, ContextError> {
         if pairs.iter().any(|(key, _)| key.is_empty()) {
             return Err(ContextError::EmptyKey);
@@ -53,7 +47,7 @@ impl EncryptionContext {
 
     fn from_sorted(pairs: &[(&str, &str)], bytes: usize) -> Self {
         let mut canonical = Vec::with_capacity(bytes);
-        // A pair takes five bytes or more, so CONTEXT_BYTES bounds their number below the range of u16.
+        // Each pair takes at least five bytes, so CONTEXT_BYTES keeps the count within a u16.
         let count = u16::try_from(pairs.len()).expect("a context has less than 65,536 pairs");
         canonical.extend_from_slice(&count.to_le_bytes());
         for (key, value) in pairs {
@@ -63,7 +57,7 @@ impl EncryptionContext {
         Self { canonical }
     }
 
-    /// The canonical bytes, which are the AAD of a wrapped data key.
+    /// Returns the canonical encoding, which is the AAD of a wrapped data key.
     pub fn canonical(&self) -> &[u8] {
         &self.canonical
     }
@@ -75,24 +69,24 @@ impl Default for EncryptionContext {
     }
 }
 
-// A context names a secret: a log line shows that there was one, not which.
+// A context can contain a secret's name, which must not appear in logs.
 impl std::fmt::Debug for EncryptionContext {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "EncryptionContext({} bytes)", self.canonical.len())
     }
 }
 
-/// The context of a secret version's data key: `{SecretARN, SecretVersionId}`, as AWS Secrets Manager has it.
+/// Returns the context of a secret version's data key: `{SecretARN, SecretVersionId}`, as in AWS Secrets Manager.
 ///
 /// # Panics
-/// When ARN or version id have 64 KiB, which their types rule out.
+/// If the ARN or version ID is 64 KiB or longer, which their types rule out.
 pub fn secret_context(arn: &SecretArn, version: &VersionId) -> EncryptionContext {
     let pairs = [("SecretARN", arn.as_str()), ("SecretVersionId", version.as_str())];
     let bytes = 2 + pairs.iter().map(|(key, value)| 4 + key.len() + value.len()).sum::<usize>();
     EncryptionContext::from_sorted(&pairs, bytes)
 }
 
-/// The AAD of a value: `suite u8 | ARN length u16 | ARN | version id length u16 | version id | kind u8`.
+/// Returns the AAD of a value: `suite u8 | ARN length u16 | ARN | version id length u16 | version id | kind u8`.
 pub(crate) fn value_aad(suite: u8, arn: &SecretArn, version: &VersionId, kind: u8) -> Vec<u8> {
     let (arn, version) = (arn.as_str().as_bytes(), version.as_str().as_bytes());
     [&[suite][..], &length(arn), arn, &length(version), version, &[kind]].concat()

@@ -1,4 +1,4 @@
-//! Data keys and the values under them: one data key and one value per secret version.
+//! Data keys and value encryption. Each secret version has its own data key.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use crate::context::value_aad;
 use crate::memory::LockedKey;
 use crate::random;
 
-/// The key of one secret version, in the clear; made and unwrapped by [`crate::KeyMaterial`].
+/// The plaintext data key of a secret version, generated or unwrapped by [`crate::KeyMaterial`].
 pub struct DataKey(LockedKey);
 
 impl DataKey {
@@ -25,10 +25,10 @@ impl DataKey {
         &self.0
     }
 
-    /// Encrypts the value of a secret version. AAD = suite | ARN | version id | kind.
+    /// Encrypts the value of a secret version. The AAD is `suite | ARN | version id | kind`.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn encrypt_value(&self, arn: &SecretArn, version: &VersionId, kind: ValueKind, value: &Plaintext) -> Vec<u8> {
         self.encrypt_value_with(&random::bytes(), arn, version, kind, value)
     }
@@ -45,10 +45,7 @@ impl DataKey {
         committing_aead::seal_value(salt, &self.0, &aad, value.expose_secret())
     }
 
-    /// Decrypts what [`Self::encrypt_value`] encrypted for the same version and kind.
-    ///
-    /// # Errors
-    /// [`Refused`].
+    /// Decrypts a value from [`Self::encrypt_value`]. The ARN, version and kind must match.
     pub fn decrypt_value(
         &self,
         arn: &SecretArn,
@@ -68,7 +65,7 @@ impl fmt::Debug for DataKey {
     }
 }
 
-/// The kind's number in AADs and fingerprints; never used again.
+/// Returns the encoding of `kind` in AADs and fingerprints. Numbers must never be reused.
 pub(crate) const fn kind_number(kind: ValueKind) -> u8 {
     match kind {
         ValueKind::String => 1,

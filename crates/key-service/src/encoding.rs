@@ -1,6 +1,6 @@
-//! Reading and writing of the little-endian, length-prefixed encodings of this crate.
+//! Readers and writers for this crate's little-endian, length-prefixed encodings.
 
-/// Reads from the front of a slice; `None` means that there are too few bytes.
+/// A cursor over a byte slice. Methods return `None` if too few bytes remain.
 pub(crate) struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -36,31 +36,30 @@ impl<'a> Reader<'a> {
         self.array().copied().map(u64::from_le_bytes)
     }
 
-    /// A u16 length and as many bytes.
+    /// Reads a byte string with a u16 length prefix.
     pub(crate) fn prefixed(&mut self) -> Option<&'a [u8]> {
         let length = self.u16()?;
         self.take(usize::from(length))
     }
 
-    /// The bytes that are left.
     pub(crate) const fn rest(self) -> &'a [u8] {
         self.0
     }
 }
 
-/// Appends a u16 length and the bytes.
+/// Appends `bytes` with a u16 length prefix.
 ///
 /// # Panics
-/// When there are more than 65,535 bytes; callers write names, contexts and wrapped keys, all bounded below that.
+/// If `bytes` is longer than 65,535. Callers write names, contexts and wrapped keys, which all have lower limits.
 pub(crate) fn put_prefixed(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(&length(bytes));
     out.extend_from_slice(bytes);
 }
 
-/// The u16 length of `bytes`.
+/// Encodes the length of `bytes` as a u16.
 ///
 /// # Panics
-/// As [`put_prefixed`].
+/// As for [`put_prefixed`].
 pub(crate) fn length(bytes: &[u8]) -> [u8; 2] {
     u16::try_from(bytes.len()).expect("names, contexts and wrapped keys have less than 64 KiB").to_le_bytes()
 }

@@ -1,7 +1,7 @@
-//! Golden files: what was written once must be written and read the same for ever.
+//! Golden files, which ensure that persisted formats never change.
 //!
-//! A file has lines `name = hexadecimal digits`, and comments after `#`. A mismatch prints the digits that
-//! the code makes, but the remedy is a new format version beside the old one, not another golden file.
+//! A file consists of `name = hex` lines and `#` comments. A mismatch prints the bytes that the code produced, but the
+//! fix is to add a new format version, never to update the golden file.
 
 use std::collections::BTreeMap;
 

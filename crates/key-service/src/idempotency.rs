@@ -1,4 +1,4 @@
-//! Fingerprints: how `apply` tells a retry from another request without seeing a value.
+//! Request fingerprints, which let `apply` distinguish a retry from a different request without seeing the value.
 
 use std::fmt;
 
@@ -15,14 +15,14 @@ use crate::random;
 
 const LABEL: &[u8] = b"conclave/fingerprint/v1";
 
-/// The cluster's key of fingerprints; replicated, sealed.
+/// The cluster's fingerprint key. It is replicated in encrypted form.
 pub struct IdempotencyKey(LockedKey);
 
 impl IdempotencyKey {
-    /// Draws the key of a new cluster.
+    /// Generates the key for a new cluster.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn generate() -> Self {
         Self(random::key())
     }
@@ -32,28 +32,25 @@ impl IdempotencyKey {
         Self(LockedKey::copy_from(key))
     }
 
-    /// Seals the key for the replicated state.
+    /// Encrypts the key for the replicated state.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn seal(&self, barrier: &Barrier) -> Vec<u8> {
         barrier.seal(SealedKind::IdempotencyKey, b"", self.0.expose_secret())
     }
 
-    /// Opens the key of this cluster.
-    ///
-    /// # Errors
-    /// As [`Barrier::open`].
+    /// Decrypts a key from [`Self::seal`].
     pub fn open(barrier: &Barrier, sealed: &[u8]) -> Result<Self, OpenError> {
         let opened = barrier.open(SealedKind::IdempotencyKey, b"", sealed)?;
         let key: &[u8; 32] = opened.as_slice().try_into().map_err(|_| OpenError::Malformed)?;
         Ok(Self(LockedKey::copy_from(key)))
     }
 
-    /// The fingerprint of a write: equal for equal requests, and of no use without the key.
+    /// Returns the fingerprint of a write. It is equal for equal requests and reveals nothing without the key.
     ///
-    /// HMAC-SHA256 over `label | account 12 | region | name | token | kind u8 | value length u64 | value`, the
-    /// three texts each with a u16 length before it.
+    /// It is the HMAC-SHA256 of `label | account 12 | region | name | token | kind u8 | value length u64 | value`,
+    /// where the three strings each have a u16 length prefix.
     pub fn fingerprint(
         &self,
         namespace: &Namespace,

@@ -1,4 +1,4 @@
-//! Key material: one version of a key that customers name. It wraps data keys and never leaves the node.
+//! Key material: one version of a customer key. It wraps data keys and never leaves the node in plaintext.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use crate::data_key::DataKey;
 use crate::memory::LockedKey;
 use crate::random;
 
-/// One version of a customer key, in the clear. Rotation adds a version with the next number and keeps the old.
+/// One version of a customer key, in plaintext. Rotation adds a version with the next number and keeps the old ones.
 pub struct KeyMaterial {
     account: AccountId,
     key: KeyId,
@@ -20,10 +20,10 @@ pub struct KeyMaterial {
 }
 
 impl KeyMaterial {
-    /// Draws new material: version `number`, from 1, of a key of that account.
+    /// Generates version `number` of a key. Versions start at 1.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn generate(account: AccountId, key: KeyId, number: u32) -> Self {
         Self { account, key, number, secret: random::key() }
     }
@@ -33,25 +33,23 @@ impl KeyMaterial {
         Self { account, key, number, secret: LockedKey::copy_from(secret) }
     }
 
-    /// The account that owns the key.
     pub const fn account(&self) -> AccountId {
         self.account
     }
 
-    /// The key.
     pub const fn key(&self) -> KeyId {
         self.key
     }
 
-    /// The number of this material of the key.
+    /// Returns the version of this material.
     pub const fn number(&self) -> u32 {
         self.number
     }
 
-    /// Seals the material under the barrier's active term, for the replicated state.
+    /// Encrypts the material under the active barrier key term, for the replicated state.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn seal(&self, barrier: &Barrier) -> Vec<u8> {
         self.seal_with(&random::bytes(), barrier)
     }
@@ -62,10 +60,8 @@ impl KeyMaterial {
         committing_aead::wrap_key(salt, &term_name(barrier, term.number), &term.keys, &aad, &self.secret)
     }
 
-    /// Opens material that was sealed in this cluster, as this version of this key.
-    ///
-    /// # Errors
-    /// [`Refused`], also when the barrier does not hold the term that sealed it.
+    /// Decrypts material that was sealed in this cluster for the same account, key and version. Fails if the barrier
+    /// lacks the term that sealed it.
     pub fn open(
         barrier: &Barrier,
         account: AccountId,
@@ -80,25 +76,25 @@ impl KeyMaterial {
         Ok(Self { account, key, number, secret })
     }
 
-    /// The barrier term that sealed material names; nothing is checked by that.
+    /// Returns the barrier key term in the header of sealed material, without authenticating it.
     pub fn sealing_term(sealed: &[u8]) -> Option<u32> {
         committing_aead::sealing_number(sealed).ok()
     }
 
-    /// Makes a data key and wraps it; the wrapped form opens only with an equal context.
+    /// Generates a data key and returns it with its wrapped form. Unwrapping requires the same context.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn generate_data_key(&self, context: &EncryptionContext) -> (DataKey, Vec<u8>) {
         let data_key = DataKey::generate();
         let wrapped = self.wrap_data_key(&data_key, context);
         (data_key, wrapped)
     }
 
-    /// Wraps a data key under this material: for a new one, or when a secret changes its key.
+    /// Wraps a data key under this material, for a new data key or when a secret moves to another key.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn wrap_data_key(&self, data_key: &DataKey, context: &EncryptionContext) -> Vec<u8> {
         self.wrap_data_key_with(&random::bytes(), data_key, context)
     }
@@ -112,10 +108,8 @@ impl KeyMaterial {
         committing_aead::wrap_key(salt, &self.name(), &self.secret, context.canonical(), data_key.secret())
     }
 
-    /// Unwraps a data key that this material wrapped under an equal context.
-    ///
-    /// # Errors
-    /// [`Refused`]; it does not say which of key, context and bytes was wrong.
+    /// Unwraps a data key that this material wrapped with the same context. The error does not reveal whether the key,
+    /// the context or the ciphertext was wrong.
     pub fn unwrap_data_key(&self, wrapped: &[u8], context: &EncryptionContext) -> Result<DataKey, Refused> {
         committing_aead::unwrap_key(&self.name(), &self.secret, context.canonical(), wrapped).map(DataKey::from_secret)
     }

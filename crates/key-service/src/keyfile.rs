@@ -20,26 +20,26 @@ use crate::random;
 /// The size limit of a keyfile: enough for the digits in UTF-16, with whitespace around them.
 const MAX_FILE_BYTES: usize = 1024;
 const KEY_DIGITS: usize = 64;
-/// Bytes of the fingerprint in the provider's id.
+/// Length of the key fingerprint in the provider ID.
 const ID_BYTES: usize = 8;
 
 const NAME: SealingKey = SealingKey { kind: KeyKind::Provider, account: None, id: [0; 16], number: 0 };
 
-/// The rule on the owner of a file and on its other readers.
+/// The ownership and permissions required of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rule {
-    /// The file belongs to the user of the process, and only that user can read it.
+    /// Owned by the process's user and accessible only to that user.
     Own,
-    /// The file may also belong to root, and be readable for its group.
+    /// May also be owned by root and be group-readable.
     Credential,
 }
 
-/// A root-key provider whose key is the content of a file: 32 bytes, or 64 hexadecimal digits as text.
+/// A root-key provider whose key is stored in a file, as 32 raw bytes or 64 hexadecimal digits.
 ///
-/// The file is read anew at each use and its key kept no longer. It must be a regular file, no link, owned by
-/// the effective user of the process, without any permission for group or others.
+/// The file is read on every use, and the key is not cached. It must be a regular file rather than a symbolic link, be
+/// owned by the effective user, and grant no permissions to group or others.
 ///
-/// The id is a fingerprint of the key, so that a wrong file is named as such and never tried.
+/// The provider ID is a fingerprint of the key, so a wrong file is reported as such instead of being tried.
 pub struct Keyfile {
     path: PathBuf,
     rule: Rule,
@@ -47,22 +47,15 @@ pub struct Keyfile {
 }
 
 impl Keyfile {
-    /// Opens the keyfile at `path`.
-    ///
-    /// # Errors
-    /// Why the file may not be used.
+    /// Opens the keyfile at `path` and checks its permissions and content.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, ProviderError> {
         Self::open_by(path.into(), Rule::Own)
     }
 
-    /// Opens the keyfile that systemd has put into the unit's credentials directory, which it names in
-    /// `CREDENTIALS_DIRECTORY`.
+    /// Opens a keyfile in the systemd credentials directory (`CREDENTIALS_DIRECTORY`).
     ///
-    /// Such a file is in memory and may belong to root, with a right to read for the unit's user: its mode then shows
-    /// that right as the group's.
-    ///
-    /// # Errors
-    /// Why the file may not be used.
+    /// Such a file is kept in memory and may be owned by root, with an ACL that lets the unit's user read it. The ACL
+    /// appears in the mode as group read permission.
     pub fn open_credential(directory: &Path, name: &str) -> Result<Self, ProviderError> {
         let path = directory.join(name);
         if path.parent() != Some(directory) || path.file_name() != Some(name.as_ref()) {
@@ -76,13 +69,10 @@ impl Keyfile {
         Ok(Self { path, rule, id })
     }
 
-    /// Writes a new key to `path`, as hexadecimal digits with mode 0600, durable when it returns.
-    ///
-    /// # Errors
-    /// An IO error; a file that is there already is never overwritten.
+    /// Durably writes a new key to `path`, in hexadecimal with mode 0600. Never overwrites an existing file.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn create(path: impl Into<PathBuf>) -> Result<Self, ProviderError> {
         let path = path.into();
         let mut text = Zeroizing::new([b'\n'; 65]);
@@ -91,7 +81,6 @@ impl Keyfile {
         Self::open(path)
     }
 
-    /// The path of the key.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -183,10 +172,10 @@ fn parse_key(content: &[u8]) -> Result<LockedKey, String> {
     LockedKey::born(|key| hex::decode_to_slice(digits, key)).map_err(|_| format!("it has {} digits", digits.len()))
 }
 
-/// Opens the file and checks what was opened, not what the path names a moment later.
+/// Opens the file, then checks the open descriptor rather than the path, to avoid a race.
 pub(crate) fn open_checked(path: &Path, rule: Rule) -> Result<File, ProviderError> {
     let refuse = |why| ProviderError::Unsafe { path: path.to_owned(), why };
-    // NONBLOCK: opening a pipe must not wait for its writer.
+    // NONBLOCK keeps opening a FIFO from blocking until it has a writer.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = match rustix::fs::open(path, flags, Mode::empty()) {
         Ok(file) => file,
@@ -302,7 +291,7 @@ mod tests {
 
     #[test]
     fn a_file_of_another_user_is_refused() {
-        // Only a process with privileges can give a file away; for others the rule is out of a test's reach.
+        // Changing a file's owner requires privileges, so the test is skipped without them.
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");
         put(&path, &[1; 32], 0o600);

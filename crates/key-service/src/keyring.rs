@@ -1,10 +1,10 @@
-//! The keyring: a node's file of barrier terms under the root key, and of the root key under its providers.
+//! The keyring: a node's file of barrier key terms, encrypted under the root key, and of the root key, wrapped by each
+//! provider.
 //!
-//! The AAD of a wrap is `"conclave/root-key/v2" | cluster id | provider kind | id length u16 | id | added u64`, and
-//! `"conclave/root-key/v1"` without the last where the date is unknown. That of a term is
-//! `"conclave/barrier-term/v2" | cluster id | number u32 | created u64`, and `"conclave/barrier-term/v1" | cluster id |
-//! number u32` where nobody knows when the term was made. The file is described in `keyring/format.rs`, changes of its
-//! content in `keyring/change.rs`.
+//! The AAD of a wrap is `"conclave/root-key/v2" | cluster id | provider kind | id length u16 | id | added u64`. If the
+//! date is unknown, the label is `"conclave/root-key/v1"` and the last field is omitted. The AAD of a term is
+//! `"conclave/barrier-term/v2" | cluster id | number u32 | created u64`, or `"conclave/barrier-term/v1" | cluster id |
+//! number u32` if its creation time is unknown.
 
 mod change;
 mod format;
@@ -34,16 +34,17 @@ const MAX_WRAPS: usize = 16;
 const MAX_TERMS: usize = 1024;
 const MAX_ID_BYTES: usize = 255;
 const MAX_WRAP_BYTES: usize = 4 << 10;
-/// Bytes of a keyring file: more than the counts above allow.
+/// Maximum size of a keyring file. It exceeds what the limits above allow.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// The barrier terms of a cluster, sealed, with the wraps of the root key that seals them. It holds no key.
+/// A cluster's encrypted barrier key terms and the wraps of the root key that encrypts them. It contains no plaintext
+/// key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Keyring {
     cluster: ClusterId,
     /// Never empty.
     wraps: Vec<Wrap>,
-    /// By number, never empty.
+    /// Sorted by number and never empty.
     terms: Vec<SealedTerm>,
 }
 
@@ -64,66 +65,58 @@ struct SealedTerm {
 /// The keys of an unsealed keyring.
 #[derive(Debug)]
 pub struct Unsealed {
-    /// The terms.
     pub barrier: Barrier,
-    /// The root key. It makes new terms and admits providers; a caller that needs neither drops it at once.
+    /// Needed to add terms and providers. Callers that do neither should drop it immediately.
     pub root: RootKey,
-    /// The provider that gave the root key.
+    /// The provider that unwrapped the root key.
     pub opened_by: ProviderName,
-    /// The providers that were asked before that one, and why they failed.
+    /// The providers that were tried first and failed.
     pub failures: Vec<ProviderFailure>,
 }
 
-/// A keyring file that could not be read or written.
+/// An error reading or writing a keyring file.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyringError {
-    /// The system refused.
     #[error("could not {what} keyring {}", path.display())]
     Io {
         /// The operation that failed.
         what: &'static str,
-        /// The file.
         path: PathBuf,
-        /// The error of the system.
         source: io::Error,
     },
-    /// The file is there and is no keyring.
+    /// The file exists but is not a valid keyring.
     #[error("keyring {} is corrupt", path.display())]
-    Corrupt {
-        /// The file.
-        path: PathBuf,
-        /// The fault of the file.
-        source: KeyringFormatError,
-    },
+    Corrupt { path: PathBuf, source: KeyringFormatError },
 }
 
-/// The reason why a keyring did not unseal.
+/// Why a keyring could not be unsealed.
 #[derive(Debug, thiserror::Error)]
 pub enum UnsealError {
-    /// None of the providers has a wrap in the keyring.
+    /// None of the available providers has a wrap in the keyring.
     #[error("the keyring is wrapped by {}, and the providers at hand are: {}", list(wrapped_by), list(configured))]
     NoProvider {
         /// The providers in the keyring.
         wrapped_by: Vec<ProviderName>,
-        /// The providers at hand.
+        /// The available providers.
         configured: Vec<ProviderName>,
     },
     /// Every provider that has a wrap failed.
     #[error("{}", told(.0))]
     Providers(Vec<ProviderFailure>),
-    /// The root key came back, but does not open a term.
+    /// The root key was unwrapped but does not decrypt a term.
     #[error("the root key does not open barrier term {0}")]
     Term(u32),
 }
 
 impl Keyring {
-    /// Draws a root key and the first barrier term of a new cluster; each of the providers can unseal it.
+    /// Generates the root key and first barrier key term of a new cluster. Any one of `providers` can unseal the
+    /// keyring.
     ///
     /// # Errors
-    /// [`ChangeError`]: no or too many providers, or one that could not wrap the root key.
+    /// [`ChangeError`] if there are no providers or too many, or one fails to wrap the root key.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn create(
         cluster: ClusterId,
         providers: &[&dyn RootKeyProvider],
@@ -141,45 +134,39 @@ impl Keyring {
         Ok((keyring, Unsealed { barrier, root, opened_by: ProviderName::of(*first), failures: Vec::new() }))
     }
 
-    /// The cluster whose terms these are.
     pub const fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
-    /// The number of the newest term.
     pub fn newest_term(&self) -> u32 {
         self.terms.last().map_or(0, |term| term.number)
     }
 
-    /// The number of the oldest term.
     pub fn oldest_term(&self) -> u32 {
         self.terms.first().map_or(0, |term| term.number)
     }
 
-    /// The numbers of the terms, in order.
+    /// Returns the term numbers in ascending order.
     pub fn terms(&self) -> impl Iterator<Item = u32> {
         self.terms.iter().map(|term| term.number)
     }
 
-    /// Time when a term was made; `None` if there is no such term, or if the time is not known.
+    /// Returns when a term was created, or `None` if it does not exist or the time is unknown.
     pub fn term_created(&self, number: u32) -> Option<Timestamp> {
         self.terms.iter().find(|term| term.number == number)?.created
     }
 
-    /// The providers that can unseal it.
+    /// Returns the providers that can unseal the keyring.
     pub fn providers(&self) -> impl Iterator<Item = &ProviderName> {
         self.wraps.iter().map(|wrap| &wrap.name)
     }
 
-    /// Returns the time when a provider was added; `None` for a provider that is not there, and for an unknown date.
+    /// Returns when a provider was added, or `None` if it is absent or the time is unknown.
     pub fn provider_added(&self, name: &ProviderName) -> Option<Timestamp> {
         self.wraps.iter().find(|wrap| wrap.name == *name)?.added
     }
 
-    /// Reads a keyring file.
-    ///
-    /// # Errors
-    /// [`KeyringError`]; a missing file is an IO error of kind `NotFound`.
+    /// Reads a keyring file. A missing file is an I/O error of kind `NotFound`.
     pub fn load(path: &Path) -> Result<Self, KeyringError> {
         let mut bytes = Vec::new();
         File::open(path)
@@ -188,10 +175,7 @@ impl Keyring {
         Self::decode(&bytes).map_err(|source| KeyringError::Corrupt { path: path.to_owned(), source })
     }
 
-    /// Replaces the keyring file: a crash leaves the old file or this one, and this one is durable on return.
-    ///
-    /// # Errors
-    /// [`KeyringError::Io`].
+    /// Atomically and durably replaces the keyring file.
     pub fn store(&self, path: &Path) -> Result<(), KeyringError> {
         atomic_file::replace_durable(path, &self.encode()).map_err(|source| KeyringError::Io {
             what: "write",
@@ -200,10 +184,10 @@ impl Keyring {
         })
     }
 
-    /// Opens all terms with the first provider that gives the root key.
+    /// Decrypts all terms, using the first provider that unwraps the root key.
     ///
     /// # Errors
-    /// [`UnsealError`], which names the providers and why each failed.
+    /// [`UnsealError`], which lists the providers and why each failed.
     pub fn unseal(&self, providers: &[&dyn RootKeyProvider]) -> Result<Unsealed, UnsealError> {
         let mut failures = Vec::new();
         for provider in providers {
@@ -223,7 +207,7 @@ impl Keyring {
         Err(UnsealError::NoProvider { wrapped_by: self.providers().cloned().collect(), configured })
     }
 
-    /// The root key as that provider has wrapped it.
+    /// Returns the root key as wrapped by the provider `name`.
     pub(crate) fn wrapped_by(&self, name: &ProviderName) -> Option<&[u8]> {
         self.wraps.iter().find(|wrap| wrap.name == *name).map(|wrap| wrap.wrapped.as_slice())
     }
@@ -257,19 +241,19 @@ impl fmt::Debug for Keyring {
 }
 
 impl Wrap {
-    /// Wraps the root key for the first time by this provider, and sees whether it comes back.
+    /// Wraps the root key with a newly added provider and verifies that it unwraps.
     fn new(
         cluster: ClusterId,
         provider: &dyn RootKeyProvider,
         root: &RootKey,
         now: Timestamp,
     ) -> Result<Self, ProviderFailure> {
-        // At the beginning of 1970 there was no clock; such a time counts as unknown, as the file has it.
+        // The file format uses zero for an unknown time, so treat the Unix epoch as unknown.
         let added = Some(now).filter(|now| now.as_millis() > 0);
         Self::made(cluster, provider, root, added, |aad| provider.wrap(root, aad))
     }
 
-    /// Wraps another root key by the provider that made `old`, and sees whether it comes back.
+    /// Wraps a new root key with the provider of `old` and verifies that it unwraps.
     fn renewed(
         old: &Self,
         cluster: ClusterId,
@@ -318,7 +302,7 @@ impl SealedTerm {
         root: &RootKey,
         term: &LockedKey,
     ) -> Self {
-        // At the beginning of 1970 there was no clock; such a time counts as unknown, as the file has it.
+        // The file format uses zero for an unknown time, so treat the Unix epoch as unknown.
         let created = created.filter(|created| created.as_millis() > 0);
         let aad = term_aad(cluster, number, created);
         let sealed = committing_aead::wrap_key(salt, &root_name(cluster), root.expose_secret(), &aad, term);
@@ -365,7 +349,7 @@ fn list<T: fmt::Display>(items: &[T]) -> String {
     items.iter().map(T::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Several failures have no one source, so their causes are told in the text.
+/// An error has only one source, so the causes of several failures go into the message.
 fn told(failures: &[ProviderFailure]) -> String {
     if failures.iter().all(|failure| matches!(failure.source, ProviderError::WrongPassphrase)) {
         return ProviderError::WrongPassphrase.to_string();

@@ -1,25 +1,24 @@
-//! Envelope encryption: everything that this system writes down is ciphertext made here.
+//! Envelope encryption. This crate produces the ciphertext for everything that Conclave persists.
 //!
 //! ```text
 //! root key            from a RootKeyProvider: Keyfile, Pkcs11 (unattended), Passphrase, Shamir (attended)
-//!  └ barrier terms    Keyring on disk, Barrier in memory: seals log payloads, state records, chunks
-//!     └ key material  KeyMaterial: one version of a customer's key
+//!  └ barrier terms    Keyring on disk, Barrier in memory: encrypts log payloads, state records, chunks
+//!     └ key material  KeyMaterial: one version of a customer key
 //!        └ data key   DataKey: one per secret version, bound to an EncryptionContext
 //!           └ value
 //! ```
 //!
-//! Two modes are in use. Barrier records, of which a million are opened at a start, are plain
-//! XChaCha20-Poly1305 under a subkey of the term with a random nonce. Everything that wraps a key, and the
-//! values, go through the key-committing mode of `committing_aead.rs`, because there more than one key is a
-//! candidate and Poly1305 alone does not say which one made a ciphertext. No mode ever tries keys: a header
-//! names the key, and a key that is not there is an error.
+//! There are two encryption modes. Barrier records, a million of which may be decrypted at startup, use plain
+//! XChaCha20-Poly1305 with a subkey of the barrier key term and a random nonce. Wrapped keys and secret values use a
+//! key-committing mode, because several keys are candidates there and Poly1305 alone does not bind a ciphertext to one
+//! key. Neither mode uses trial decryption: a header identifies the key, and a missing key is an error.
 //!
-//! Integers in headers, AADs and files are little-endian. Randomness comes from the operating system in one
-//! place and is an argument of the functions inside, so that golden files can fix it.
+//! Integers in headers, AADs and files are little-endian. Randomness is read from the operating system in one place and
+//! passed to internal functions as an argument, so that golden tests can fix it.
 //!
-//! What is deliberately not here: key policies, key states and who may use a key (`state`, `service`), and where
-//! ciphertext is kept (`storage`). Nothing here reads the environment or logs. Keys are `LockedKey`s, in locked pages
-//! (`memory.rs`). Providers block: a passphrase takes seconds, a token has its own pace.
+//! Key policies, key states and authorization belong to `state` and `service`, and ciphertext storage to `storage`.
+//! This crate neither reads the environment nor logs. Keys are `LockedKey`s, held in locked memory. Providers block: a
+//! passphrase takes seconds, and a PKCS#11 token can be slow.
 
 mod atomic_file;
 mod barrier;

@@ -1,30 +1,30 @@
-//! Terms of a node's own, for records that outlive the terms of the cluster.
+//! Node-local barrier key terms, for records that outlive the cluster's terms.
 //!
-//! All of them are one record of the cluster's barrier: `(number u32 | subkeys 64)*`. So the end of a barrier term costs
-//! a node that one record, however much it has sealed under its own terms.
+//! All local terms are stored in one record sealed by the cluster's barrier: `(number u32 | subkeys 64)*`. Retiring a
+//! cluster term therefore requires re-encrypting only that record, however much data the local terms protect.
 
 use zeroize::Zeroizing;
 
 use crate::barrier::{Barrier, OpenError, SUBKEYS_BYTES, SealedKind, Term};
 use crate::random;
 
-/// Bytes of one term in the record.
+/// Encoded size of one term.
 const TERM_BYTES: usize = 4 + SUBKEYS_BYTES;
 
 impl Barrier {
-    /// Begins a barrier of a node's own, with one new term.
+    /// Creates a node-local barrier with one new term.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     #[must_use]
     pub fn begin_own(&self) -> Self {
         Self::from_first_term(self.cluster(), 1, &random::key())
     }
 
-    /// The terms of this barrier and a new one, which seals. This barrier stays as it is.
+    /// Returns a copy of this barrier with an additional, active term.
     ///
     /// # Panics
-    /// As [`Self::begin_own`].
+    /// If the OS random number generator fails.
     #[must_use]
     pub fn with_new_term(&self) -> Self {
         let next = Self::from_first_term(self.cluster(), self.active_term() + 1, &random::key());
@@ -32,13 +32,13 @@ impl Barrier {
         next
     }
 
-    /// Seals the terms of a node's own barrier; `name` tells it from others.
+    /// Encrypts the terms of the node-local barrier `own`. `name` distinguishes it from other local barriers.
     ///
     /// # Panics
-    /// As [`Self::seal`].
+    /// As for [`Self::seal`].
     pub fn seal_own(&self, name: &[u8], own: &Self) -> Vec<u8> {
         let held = own.held();
-        // Made with its final size, so that no copy is left behind when it grows.
+        // Preallocate, so that no reallocation leaves a copy of the keys behind.
         let mut terms = Zeroizing::new(Vec::with_capacity(held.len() * TERM_BYTES));
         for term in held.iter() {
             terms.extend_from_slice(&term.number.to_le_bytes());
@@ -47,10 +47,7 @@ impl Barrier {
         self.seal(SealedKind::OwnTerms, name, &terms)
     }
 
-    /// Opens the terms that [`Self::seal_own`] has sealed.
-    ///
-    /// # Errors
-    /// As [`Self::open`], and [`OpenError::Malformed`].
+    /// Decrypts a node-local barrier from [`Self::seal_own`].
     pub fn open_own(&self, name: &[u8], sealed: &[u8]) -> Result<Self, OpenError> {
         let opened = self.open(SealedKind::OwnTerms, name, sealed)?;
         let (terms, []) = opened.as_chunks::<TERM_BYTES>() else { return Err(OpenError::Malformed) };

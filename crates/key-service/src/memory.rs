@@ -1,11 +1,10 @@
-//! Memory for keys: locked pages that are in no core file, zeroized when a key ends.
+//! Locked memory for keys. It is excluded from swap and core dumps, and zeroized when a key is dropped.
 //!
-//! The limit on locked memory is small on many machines, so keys share pages: a slab of pages is mapped, locked and cut
-//! into slots of 32 bytes, which are given out and taken back. Slabs are never unmapped; there are as many as the most
-//! keys at one time took.
+//! Many machines allow little locked memory, so keys share pages: a slab is mapped, locked and divided into reusable
+//! 32-byte slots. Slabs are never unmapped, so memory use follows the peak number of keys.
 //!
-//! Where the system refuses to lock, keys live in pages that it may swap out. That is reported once to
-//! [`on_refused`] and shows in [`status`]; it refuses no request.
+//! If locking fails, keys live in pages that may be swapped out. This is reported once through [`on_refused`] and is
+//! visible in [`status`], but no request fails.
 
 use std::fmt;
 use std::io;
@@ -16,9 +15,8 @@ use memmap2::{Advice, MmapMut};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroize;
 
-/// Bytes of a key.
 pub const KEY_BYTES: usize = 32;
-/// Bytes that are mapped and locked at once: 512 keys, a quarter of the smallest usual limit.
+/// Bytes mapped and locked at a time: 512 keys, a quarter of the smallest common `RLIMIT_MEMLOCK`.
 const SLAB_BYTES: usize = 16 << 10;
 
 type Slot = &'static mut [u8; KEY_BYTES];
@@ -27,33 +25,27 @@ static POOL: Mutex<Pool> = Mutex::new(Pool { free: Vec::new(), refusal: Refusal:
 static LOCKED_BYTES: AtomicU64 = AtomicU64::new(0);
 static UNLOCKED_BYTES: AtomicU64 = AtomicU64::new(0);
 
-/// A 32-byte key in locked memory: born in place, zeroized when dropped, printed by name only.
+/// A 32-byte key in locked memory. It is initialized in place and zeroized on drop, and `Debug` prints only the type
+/// name.
 ///
-/// A key is neither cloned nor serialized; code that needs it twice shares it.
+/// It cannot be cloned or serialized; share a reference instead.
 pub struct LockedKey(Option<Slot>);
 
 impl LockedKey {
-    /// Copies the key; the bytes that it is copied from are the caller's to wipe.
+    /// Copies a key into locked memory. The caller must zeroize the source.
     pub fn copy_from(bytes: &[u8; KEY_BYTES]) -> Self {
         let mut key = Self::zero();
         key.slot().copy_from_slice(bytes);
         key
     }
 
-    /// Lets `fill` write the key in place, so that no copy of it is left on the stack.
-    ///
-    /// # Errors
-    /// Whatever `fill` answers.
+    /// Creates a key by calling `fill` on its slot, so that no copy is left on the stack.
     pub fn born<E>(fill: impl FnOnce(&mut [u8; KEY_BYTES]) -> Result<(), E>) -> Result<Self, E> {
         let mut key = Self::zero();
         fill(key.slot())?;
         Ok(key)
     }
 
-    /// The key itself.
-    ///
-    /// # Panics
-    /// Never: a key has its slot until it is dropped.
     pub fn expose_secret(&self) -> &[u8; KEY_BYTES] {
         self.0.as_deref().expect("a key has a slot")
     }
@@ -87,16 +79,14 @@ impl fmt::Debug for LockedKey {
     }
 }
 
-/// The memory that keys have taken so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryStatus {
-    /// Bytes of pages that are locked.
     pub locked_bytes: u64,
-    /// Bytes of pages that the system refused to lock. They may be swapped out.
+    /// Bytes that could not be locked and may be swapped out.
     pub unlocked_bytes: u64,
 }
 
-/// The memory that keys take now.
+/// Returns how much memory has been mapped for keys.
 pub fn status() -> MemoryStatus {
     MemoryStatus {
         locked_bytes: LOCKED_BYTES.load(Ordering::Relaxed),
@@ -104,7 +94,7 @@ pub fn status() -> MemoryStatus {
     }
 }
 
-/// Has the first refusal to lock memory reported, at once if it has happened.
+/// Registers a callback for the first failure to lock memory. Calls it immediately if that has already happened.
 pub fn on_refused(report: fn(&io::Error)) {
     let mut pool = pool();
     match std::mem::replace(&mut pool.refusal, Refusal::None) {
@@ -119,7 +109,7 @@ pub fn on_refused(report: fn(&io::Error)) {
 }
 
 struct Pool {
-    /// Every slot in it is zero.
+    /// Every free slot is zeroed.
     free: Vec<Slot>,
     refusal: Refusal,
 }
@@ -147,10 +137,10 @@ impl Pool {
     }
 
     /// # Panics
-    /// When the system has no memory at all, as every allocation does.
+    /// If the system is out of memory, like any other allocation.
     fn map_slab(&mut self) -> &'static mut [u8] {
         let slab = MmapMut::map_anon(SLAB_BYTES).expect("the system gives memory");
-        // A kernel that does not know an advice does without; the process is not dumpable in any case.
+        // Ignore kernels that do not support this advice. The process is non-dumpable anyway.
         let _ = slab.advise(Advice::DontDump);
         let _ = slab.advise(Advice::DontFork);
         match slab.lock() {
@@ -182,7 +172,7 @@ mod tests {
 
     use super::*;
 
-    /// The flags of the mapping that `key` lies in, and how much of it is locked.
+    /// Returns the flags and locked size of the mapping that contains `key`.
     fn mapping_of(key: &LockedKey) -> String {
         let address = key.expose_secret().as_ptr().addr();
         let maps = std::fs::read_to_string("/proc/self/smaps").unwrap();
@@ -220,7 +210,7 @@ mod tests {
         let keys: Vec<LockedKey> = (0..1_000).map(|_| LockedKey::copy_from(&[1; KEY_BYTES])).collect();
         let after = status();
         let grown = after.locked_bytes + after.unlocked_bytes - before.locked_bytes - before.unlocked_bytes;
-        // Other tests of the process may hold keys too, but not thousands.
+        // Other tests in the process may hold keys too, but not thousands.
         assert!(grown <= 4 * SLAB_BYTES as u64, "{grown} bytes for {} keys", keys.len());
     }
 

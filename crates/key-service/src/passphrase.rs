@@ -1,12 +1,12 @@
-//! The passphrase provider: a key that Argon2id makes of a passphrase.
+//! The passphrase provider, which derives its key with Argon2id.
 //!
 //! ```text
 //! wrap = version u8 = 1 | memory KiB u32 | passes u32 | lanes u32 | salt 16 | key blob
 //! ```
 //!
-//! The key blob is the root key under the derived key, see `committing_aead.rs`; its AAD is the given one, then all of the
-//! wrap before it. It commits to its key, so no ciphertext can be made that opens under many passphrases at once and
-//! tells which of them is right.
+//! The key blob is the root key, encrypted under the derived key in the key-committing mode. Its AAD is the caller's
+//! AAD followed by the preceding fields of the wrap. Key commitment prevents a partitioning oracle: a ciphertext that
+//! decrypts under many passphrases and so reveals which one is correct.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -25,18 +25,17 @@ use crate::random;
 const VERSION: u8 = 1;
 const SALT_BYTES: usize = 16;
 const HEAD_BYTES: usize = 1 + 3 * 4 + SALT_BYTES;
-/// Bytes of a passphrase.
 pub(crate) const MAX_PASSPHRASE_BYTES: usize = 1024;
-/// Bytes of a passphrase that may be chosen anew.
+/// Minimum length of a passphrase for new wraps.
 pub(crate) const MIN_PASSPHRASE_BYTES: usize = 12;
-/// Passphrases that are tried on one wrap: each may cost seconds.
+/// Maximum number of passphrases tried on one wrap. Each attempt can take seconds.
 pub const MAX_CANDIDATES: usize = 8;
 const NAME: SealingKey = SealingKey { kind: KeyKind::Provider, account: None, id: [0; 16], number: 0 };
 
-/// One derivation at a time: two would need twice the memory.
+/// Serializes key derivations to bound memory use.
 static DERIVING: Mutex<()> = Mutex::new(());
 
-/// The cost of Argon2id.
+/// Argon2id cost parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PassphraseCost {
     memory_kib: u32,
@@ -45,14 +44,14 @@ pub struct PassphraseCost {
 }
 
 impl PassphraseCost {
-    /// The least that is taken: the second choice of RFC 9106, section 4.
+    /// The minimum cost: the second recommended option in RFC 9106, section 4.
     pub const FLOOR: Self = Self { memory_kib: 64 << 10, passes: 3, lanes: 4 };
-    /// The highest cost that is computed, even if a wrap asks for more.
+    /// The maximum cost. Wraps that ask for more are rejected.
     const CEILING: Self = Self { memory_kib: 4 << 20, passes: 16, lanes: 16 };
-    /// The memory that may be chosen, from the floor to the ceiling.
+    /// The allowed range of memory costs.
     pub const MEMORY_MIB: RangeInclusive<u32> = Self::FLOOR.memory_kib >> 10..=Self::CEILING.memory_kib >> 10;
 
-    /// A cost between the floor and 4 GiB, 16 passes and 16 lanes.
+    /// Returns `None` if a parameter is below [`Self::FLOOR`] or above 4 GiB, 16 passes or 16 lanes.
     pub fn new(memory_kib: u32, passes: u32, lanes: u32) -> Option<Self> {
         let within = |value, floor, ceiling| (floor..=ceiling).contains(&value);
         let (floor, ceiling) = (Self::FLOOR, Self::CEILING);
@@ -62,7 +61,7 @@ impl PassphraseCost {
         may_be.then_some(Self { memory_kib, passes, lanes })
     }
 
-    /// The default with another memory, which is one of [`Self::MEMORY_MIB`].
+    /// Returns the default cost with a different memory size, or `None` if that is outside [`Self::MEMORY_MIB`].
     pub fn with_memory_mib(memory_mib: u32) -> Option<Self> {
         let Self { passes, lanes, .. } = Self::default();
         Self::new(memory_mib.checked_mul(1 << 10)?, passes, lanes)
@@ -76,27 +75,27 @@ impl Default for PassphraseCost {
     }
 }
 
-/// A root-key provider whose key is made of a passphrase.
+/// A root-key provider whose key is derived from a passphrase.
 pub struct Passphrase {
     id: String,
     /// Never empty.
     candidates: Candidates,
-    /// The place of the candidate that has opened a wrap, or [`UNKNOWN`].
+    /// Index of the candidate that unwrapped the root key, or [`UNKNOWN`].
     opened: AtomicUsize,
     cost: PassphraseCost,
 }
 
-/// Passphrases that may be the right one, shared by the providers of which that is not known.
+/// Passphrases to try, shared between providers whose passphrase is not yet known.
 pub type Candidates = Arc<[Zeroizing<Vec<u8>>]>;
 
 const UNKNOWN: usize = usize::MAX;
 
 impl Passphrase {
-    /// The provider of that id, with the passphrase as it was typed. The cost is for new wraps; an existing wrap names
-    /// its own.
+    /// Creates a provider with a known passphrase, used verbatim. `cost` applies to new wraps; existing wraps store
+    /// their own.
     ///
     /// # Errors
-    /// [`ProviderError::Weak`] for no passphrase at all, or one of more than 1024 bytes.
+    /// [`ProviderError::Weak`] if the passphrase is empty or longer than 1024 bytes.
     pub fn new(
         id: impl Into<String>,
         passphrase: Zeroizing<Vec<u8>>,
@@ -107,11 +106,12 @@ impl Passphrase {
         Ok(only)
     }
 
-    /// The provider of that id, with passphrases of which one may be right. It wraps only after one of them has opened
-    /// a wrap of this provider.
+    /// Creates a provider with several candidate passphrases. It can wrap only after one of them has unwrapped an
+    /// existing wrap.
     ///
     /// # Errors
-    /// As [`Self::new`], of each; [`ProviderError::Weak`] for none, or for more than [`MAX_CANDIDATES`].
+    /// [`ProviderError::Weak`] if there are no candidates or more than [`MAX_CANDIDATES`], or one is invalid for
+    /// [`Self::new`].
     pub fn any_of(id: impl Into<String>, candidates: Candidates, cost: PassphraseCost) -> Result<Self, ProviderError> {
         if !(1..=MAX_CANDIDATES).contains(&candidates.len()) {
             return Err(ProviderError::Weak("is one of 1 to 8 that are given"));
@@ -122,10 +122,10 @@ impl Passphrase {
         Ok(Self { id: id.into(), candidates, opened: AtomicUsize::new(UNKNOWN), cost })
     }
 
-    /// Draws the id of a new provider.
+    /// Generates the ID of a new provider.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn draw_id() -> String {
         format!("passphrase-{}", hex::encode(random::bytes::<8>()))
     }
@@ -154,7 +154,7 @@ impl Passphrase {
         Ok(wrap)
     }
 
-    /// The places of the candidates, that which has opened a wrap first.
+    /// Returns the candidate indices, starting with the one that last succeeded.
     fn order(&self) -> impl Iterator<Item = usize> + use<> {
         let known = self.opened.load(Ordering::Relaxed);
         let known = Some(known).filter(|place| *place < self.candidates.len());
@@ -162,7 +162,6 @@ impl Passphrase {
     }
 }
 
-/// The key of a passphrase.
 fn derive(passphrase: &[u8], cost: PassphraseCost, salt: &[u8; SALT_BYTES]) -> Result<LockedKey, ProviderError> {
     let _one = DERIVING.lock().unwrap_or_else(PoisonError::into_inner);
     let failed = |error: argon2::Error| ProviderError::Unavailable(format!("Argon2id: {error}"));
@@ -180,14 +179,14 @@ impl RootKeyProvider for Passphrase {
         ProviderKind::Passphrase
     }
 
-    /// A passphrase of less than 12 bytes is refused, as are several of which none is known to be the right one.
+    /// Fails if the passphrase is shorter than 12 bytes, or if no candidate is known to be correct.
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
         self.wrap_with(self.cost, &random::bytes(), &random::bytes(), root, aad)
     }
 
-    /// The new wrap has the cost of the old one, which an operator has chosen.
+    /// Keeps the cost of the old wrap, which an operator chose.
     fn rewrap(&self, old: &[u8], root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
-        // The passphrase that counts is the one that opens the old wrap.
+        // Unwrapping the old wrap selects the correct candidate.
         drop(self.unwrap(old, aad)?);
         let (cost, _) = parse_head(old)?;
         self.wrap_with(cost, &random::bytes(), &random::bytes(), root, aad)
@@ -232,10 +231,10 @@ fn parse_head(wrapped: &[u8]) -> Result<(PassphraseCost, &[u8; SALT_BYTES]), Pro
     Ok((cost, reader.array().ok_or(SHORT)?))
 }
 
-/// The cost of a passphrase that takes so much memory.
+/// Returns the key derivation cost for the given memory size, or the default cost for `None`.
 ///
 /// # Errors
-/// With the bounds.
+/// Fails with a message that states the allowed range.
 pub fn passphrase_cost(memory_mib: Option<u32>) -> Result<PassphraseCost, String> {
     let Some(memory_mib) = memory_mib else { return Ok(PassphraseCost::default()) };
     let bounds = PassphraseCost::MEMORY_MIB;
@@ -269,7 +268,7 @@ mod tests {
 
         assert!(matches!(provider.unwrap(&wrap, b"other"), Err(ProviderError::WrongPassphrase)));
         assert!(matches!(passphrase("correct horse baTtery").unwrap(&wrap, aad), Err(ProviderError::WrongPassphrase)));
-        // One bit of each field, since each derivation takes a while: salt, then what the blob holds.
+        // Derivation is slow, so flip only one bit per field: the salt, then the parts of the blob.
         for byte in [13, 28, 29, HEAD_BYTES + 70, wrap.len() - 1] {
             let mut changed = wrap.clone();
             changed[byte] ^= 1;

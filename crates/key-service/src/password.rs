@@ -1,6 +1,7 @@
-//! Hashes of the passwords with which users sign in: Argon2id with 64 MiB, three passes and one lane (RFC 9106).
+//! Hashing of user sign-in passwords: Argon2id with 64 MiB, three passes and one lane (RFC 9106).
 //!
-//! A hash is one byte that names this cost, 16 bytes of salt and 32 of output. Both functions block.
+//! A hash consists of one byte that identifies these parameters, a 16-byte salt and 32 bytes of output. Hashing and
+//! verification block.
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use subtle::ConstantTimeEq;
@@ -10,12 +11,12 @@ const SALT_BYTES: usize = 16;
 const MEMORY_KIB: u32 = 64 << 10;
 const PASSES: u32 = 3;
 
-/// Hashes a password with a new salt; `None` if the memory cannot be had.
+/// Hashes a password with a random salt. Returns `None` if the memory cannot be allocated.
 pub fn hash(password: &[u8]) -> Option<Vec<u8>> {
     with_salt(password, &crate::random())
 }
 
-/// Returns whether a password has a hash. Without a hash it takes the same time.
+/// Returns whether `password` matches `hash`. Takes the same time if `hash` is `None`.
 pub fn verify(password: &[u8], hash: Option<&[u8]>) -> bool {
     let salt = hash.and_then(|hash| hash.get(1..)?.first_chunk()).unwrap_or(&[0; SALT_BYTES]);
     with_salt(password, salt).zip(hash).is_some_and(|(made, known)| made.ct_eq(known).into())

@@ -1,17 +1,17 @@
-//! The PKCS#11 provider: a key that never leaves a hardware module.
+//! The PKCS#11 provider, whose key never leaves a hardware security module (HSM).
 //!
-//! The library of a module is code of its maker, and runs in the address space of the process that loads it. So a child
-//! process loads it: the same program in a hidden mode, [`helper_main`], which is asked over a pipe
-//! (`pkcs11/protocol.rs`). A library that crashes or hangs makes the provider unavailable and nothing else; the next
-//! use starts a new child.
+//! A PKCS#11 library is vendor code that runs in the address space of the process that loads it. It is therefore loaded
+//! by a helper process: the same binary in a hidden mode, [`helper_main`], which serves requests over a pipe. If the
+//! library crashes or hangs, only the provider becomes unavailable, and the next use starts a new helper.
 //!
 //! ```text
 //! wrap = version u8 = 1 | IV length u8 | IV | length u16 | encrypted wrapping key | key blob
 //! ```
 //!
-//! The token encrypts a wrapping key, drawn for one wrap, by AES-GCM under a key that it made and does not give away.
-//! The AAD there is `"conclave/pkcs11/v1" | SHA-256(aad)`. The key blob is the root key under the wrapping key, see
-//! `committing_aead.rs`, its AAD the given one, then all of the wrap before it: GCM by itself commits to no key.
+//! Each wrap has its own random wrapping key, which the token encrypts with AES-GCM under a non-extractable key that it
+//! generated. The AAD for that is `"conclave/pkcs11/v1" | SHA-256(aad)`. The key blob is the root key, encrypted under
+//! the wrapping key in the key-committing mode, because GCM alone does not commit to a key. Its AAD is the caller's AAD
+//! followed by the preceding fields of the wrap.
 
 mod helper;
 mod pin_guard;
@@ -48,36 +48,37 @@ const VERSION: u8 = 1;
 const AAD_LABEL: &[u8] = b"conclave/pkcs11/v1";
 const NAME: SealingKey = SealingKey { kind: KeyKind::Provider, account: None, id: [0; 16], number: 0 };
 const MAX_IV_BYTES: usize = 64;
-/// A wrapping key and the tag.
+/// Maximum size of the encrypted wrapping key, including its tag.
 const MAX_ENCRYPTED_BYTES: usize = 256;
 
-/// The place of a PKCS#11 provider's key.
+/// The configuration of a PKCS#11 provider.
 #[derive(Clone, Debug)]
 pub struct Pkcs11Config {
-    /// The program whose hidden mode is [`helper_main`].
+    /// The binary that runs [`helper_main`] in a hidden mode.
     pub helper: PathBuf,
     /// The arguments that select that mode.
     pub helper_arguments: Vec<OsString>,
-    /// The library of the module.
+    /// The PKCS#11 library.
     pub module: PathBuf,
     /// The label of the token.
     pub token: String,
-    /// The label of the key in it.
+    /// The label of the key in the token.
     pub key: String,
-    /// A file with the PIN of the token's user, under the rules of keyfiles. A line end behind it does not count.
+    /// A file with the token's user PIN, subject to the same permission checks as a keyfile. A trailing line break is
+    /// ignored.
     pub pin_file: PathBuf,
-    /// The file that notes that the token has refused the PIN, for later processes. It holds nothing of the PIN.
+    /// A marker file that tells later processes that the token rejected the PIN. It contains nothing derived from the
+    /// PIN.
     pub refused_pin_note: Option<PathBuf>,
-    /// The environment of the child, such as `SOFTHSM2_CONF`. It inherits nothing.
+    /// The helper's entire environment, for example `SOFTHSM2_CONF`. Nothing is inherited.
     pub environment: BTreeMap<String, String>,
-    /// For one answer of the child.
+    /// Timeout for each response from the helper.
     pub timeout: Duration,
 }
 
-/// A root-key provider whose key is in a token.
+/// A root-key provider whose key is in a PKCS#11 token.
 ///
-/// A PIN that the token has refused is not tried again before its file changes, by no other provider either: tokens
-/// lock themselves.
+/// Tokens lock after repeated wrong PINs, so no provider retries a rejected PIN until its file changes.
 pub struct Pkcs11 {
     config: Pkcs11Config,
     id: String,
@@ -90,12 +91,12 @@ struct Link {
 }
 
 impl Pkcs11 {
-    /// A provider by its configuration; the token is not looked at yet.
+    /// Creates a provider without contacting the token.
     ///
     /// # Errors
-    /// [`ProviderError::Form`] for labels that no token has.
+    /// [`ProviderError::Label`] if a label is invalid.
     pub fn new(config: Pkcs11Config) -> Result<Self, ProviderError> {
-        // A token's label has 32 bytes.
+        // PKCS#11 limits token labels to 32 bytes.
         let is_label = |text: &str, most| (1..=most).contains(&text.len()) && !text.contains(char::is_control);
         if !is_label(&config.token, 32) || !is_label(&config.key, 128) {
             return Err(ProviderError::Label);
@@ -104,18 +105,18 @@ impl Pkcs11 {
         Ok(Self { config, id, link: Mutex::default() })
     }
 
-    /// Has the token make the key: AES with 256 bits, sensitive, not extractable.
+    /// Generates the key in the token: AES-256, sensitive and non-extractable.
     ///
     /// # Errors
-    /// [`ProviderError::Unavailable`], also when there is a key of that label already.
+    /// [`ProviderError::Unavailable`], including when a key with that label already exists.
     pub fn create_key(&self) -> Result<(), ProviderError> {
         let mut link = self.link();
         link.child = None;
-        // The next use opens the key anew, as a start of the server would.
+        // Drop the helper, so that the next use opens the key as a server start would.
         self.start(true).map(drop)
     }
 
-    /// The process id of the child that is connected to the token, if there is one.
+    /// Returns the process ID of the helper, if there is one.
     pub fn helper_pid(&self) -> Option<u32> {
         self.link().child.as_ref().map(|child| child.process.id())
     }
@@ -127,21 +128,21 @@ impl Pkcs11 {
             link.child = Some(self.start(false)?);
         }
         let Some(child) = link.child.as_mut() else { return Err(unavailable("its helper is gone")) };
-        // A helper whose token was pulled and put back logs in anew, with the current content of the file.
+        // If the token was removed and reinserted, the helper logs in again with the current content of the PIN file.
         let state = self.pin_state();
         let answered = match child.ask(request, self.config.timeout) {
             Ok(Answer::PinRefused) => Err(self.note_refusal(state?)),
             Ok(answer) => self.judge(answer),
             Err(error) => Err(error),
         };
-        // After any failure of the child the next use begins with a new one.
+        // After any helper failure, the next use starts a new helper.
         if !matches!(answered, Ok(_) | Err(ProviderError::Refused)) {
             link.child = None;
         }
         answered
     }
 
-    /// Starts a child and has it open the key.
+    /// Starts a helper and makes it open or create the key.
     fn start(&self, create: bool) -> Result<Child, ProviderError> {
         let config = &self.config;
         let (pin, state, note) = (self.pin(), self.pin_state()?, config.refused_pin_note.as_deref());
@@ -245,7 +246,7 @@ impl RootKeyProvider for Pkcs11 {
         wrap.open(&LockedKey::copy_from(wrapping), aad)
     }
 
-    /// Sees whether the token encrypts and decrypts with the key.
+    /// Checks that the token can encrypt and decrypt with the key.
     fn health(&self) -> Result<(), ProviderError> {
         self.ask(&Request::Check).map(drop)
     }
@@ -259,7 +260,7 @@ impl fmt::Debug for Pkcs11 {
     }
 }
 
-/// A wrap in its parts.
+/// The parsed fields of a wrap.
 struct Wrap<'a> {
     head: &'a [u8],
     iv: &'a [u8],
@@ -298,7 +299,7 @@ fn unavailable(why: &str) -> ProviderError {
     ProviderError::Unavailable(why.to_owned())
 }
 
-/// The child process; killed when it is dropped.
+/// The helper process, which is killed on drop.
 struct Child {
     process: process::Child,
     requests: ChildStdin,
@@ -313,7 +314,7 @@ impl Child {
             .env_clear()
             .envs(&config.environment)
             .current_dir("/")
-            // A signal to the server's process group must not reach the child: it ends with its pipe.
+            // Keep signals to the server's process group from reaching the helper, which exits when its pipe closes.
             .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -343,8 +344,8 @@ impl Child {
         !matches!(self.process.try_wait(), Ok(None))
     }
 
-    /// Asks and waits. One request is under way at a time, and the child has read the one before it has answered, so
-    /// what is written always fits into the pipe.
+    /// Sends a request and waits for the response. Only one request is in flight, and the helper reads each before
+    /// responding, so the write always fits into the pipe.
     fn ask(&mut self, request: &Request<'_>, timeout: Duration) -> Result<Answer, ProviderError> {
         let ended = |error: io::Error| ProviderError::Unavailable(format!("its helper has ended: {error}"));
         protocol::write_frame(&mut self.requests, &request.encode()).map_err(ended)?;
@@ -359,7 +360,7 @@ impl Child {
 
 impl Drop for Child {
     fn drop(&mut self) {
-        // The process may have ended by itself.
+        // The process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -377,7 +378,7 @@ mod tests {
     use super::*;
     use crate::golden::Golden;
 
-    /// A provider whose helper is a shell script.
+    /// Returns a provider whose helper is a shell script.
     fn with_script(dir: &Path, script: &str, timeout: Duration) -> Pkcs11 {
         let pin_file = dir.join("pin");
         fs::write(&pin_file, "1234\n").unwrap();
@@ -429,14 +430,14 @@ mod tests {
     fn a_refused_pin_is_not_tried_again_before_the_file_changes() {
         let dir = tempfile::tempdir().unwrap();
         let tried = dir.path().join("tried");
-        // Answers "PIN refused" to the first request, and notes that it was asked.
+        // Rejects the PIN in the first request and records the attempt.
         let script = format!("echo >> {}; printf '\\001\\000\\000\\000\\002'; cat > /dev/null", tried.display());
         let provider = with_script(dir.path(), &script, Duration::from_secs(60));
         for _ in 0..3 {
             assert!(said(&provider).contains("holds a PIN that the token refused"));
             assert_eq!(fs::read(&tried).unwrap().len(), 1);
         }
-        // One that is made anew, as at each attempt of a node that is sealed.
+        // A new provider, such as a sealed node creates for each attempt.
         let another = Pkcs11::new(provider.config.clone()).unwrap();
         assert!(said(&another).contains("holds a PIN that the token refused"));
         assert_eq!(fs::read(&tried).unwrap().len(), 1);
@@ -444,7 +445,7 @@ mod tests {
         fs::File::open(&provider.config.pin_file).unwrap().set_modified(later).unwrap();
         assert!(said(&another).contains("holds a PIN that the token refused"));
         assert_eq!(fs::read(&tried).unwrap().len(), 2);
-        // Put back as it was, with another time of change.
+        // The original content, with a new modification time.
         fs::write(&provider.config.pin_file, "1234\n").unwrap();
         assert!(said(&provider).contains("holds a PIN that the token refused"));
         assert_eq!(fs::read(&tried).unwrap().len(), 3);
@@ -469,14 +470,14 @@ mod tests {
         assert!(matches!(provider.health(), Err(ProviderError::Unsafe { .. })));
     }
 
-    /// A helper that says what the token of the golden file says, so that format and AAD are held to the file.
+    /// The helper replays the token's responses from the golden file, which pins the format and the AAD.
     #[test]
     fn a_recorded_wrap_still_opens_and_no_bit_of_it_is_free() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/pkcs11.txt"));
         let dir = tempfile::tempdir().unwrap();
         let said = [&33u32.to_le_bytes()[..], &[0], golden.bytes("wrapping")].concat();
         let said: String = said.iter().map(|byte| format!("\\{byte:03o}")).collect();
-        // To the request to open, and to that to decrypt.
+        // Responses to the open and decrypt requests.
         let script = format!("printf '\\001\\000\\000\\000\\000{said}'; exec cat > /dev/null");
         let provider = with_script(dir.path(), &script, Duration::from_secs(60));
         let (wrap, aad) = (golden.bytes("wrap"), golden.bytes("aad"));

@@ -1,7 +1,7 @@
-//! Collisions of Poly1305: one ciphertext with one tag that opens under two keys.
+//! Constructs Poly1305 key collisions for tests: a ciphertext and tag that are valid under two keys.
 //!
-//! With two blocks to choose, the tags under both keys are two linear equations modulo 2^130-5 with two unknowns.
-//! A solution serves if both unknowns are blocks, which one tag in some sixteen gives; so tags are tried in turn.
+//! With two free blocks, the tags under both keys form two linear equations modulo 2^130-5 in two unknowns. A solution
+//! is usable if both unknowns are valid blocks, which holds for about one tag in sixteen, so tags are tried in turn.
 //! See "Partitioning Oracle Attacks" (Len, Grubbs, Ristenpart, USENIX Security 2021), appendix A.
 
 use chacha20::XChaCha20;
@@ -10,10 +10,9 @@ use num_bigint::BigUint;
 
 const CIPHERTEXT_BYTES: usize = 32;
 
-/// A key and the nonce it is used with.
 pub(crate) type KeyAndNonce<'a> = (&'a [u8; 32], &'a [u8; 24]);
 
-/// A ciphertext of two blocks and its tag, authentic under both keys with that AAD.
+/// Returns a two-block ciphertext and a tag that authenticate under both keys with `aad`.
 pub(crate) fn one_ciphertext_for_two(
     aad: &[u8],
     one: KeyAndNonce<'_>,
@@ -36,7 +35,7 @@ pub(crate) fn one_ciphertext_for_two(
     unreachable!("one tag in sixteen gives two blocks")
 }
 
-/// Poly1305 under one key, up to the two unknown blocks.
+/// The Poly1305 equation for one key, with two unknown blocks.
 struct Equation {
     r: BigUint,
     s: u128,
@@ -64,7 +63,7 @@ impl Equation {
         Self { r, s: u128::from_le_bytes(s.try_into().unwrap()), after_aad, lengths: of_block(&lengths) }
     }
 
-    /// `d` of `first * r + second = d`, for this tag.
+    /// Returns `d` in `first * r + second = d` for `tag`.
     fn right_side(&self, field: &Field, tag: u128) -> BigUint {
         let sum = BigUint::from(tag.wrapping_sub(self.s));
         let known = &self.lengths * &self.r;
@@ -93,7 +92,7 @@ impl Field {
     }
 }
 
-/// A full block counts with one more bit on top.
+/// Poly1305 sets bit 128 of every full block.
 fn of_block(block: &[u8; 16]) -> BigUint {
     BigUint::from(u128::from_le_bytes(*block)) + (BigUint::from(1u8) << 128u32)
 }

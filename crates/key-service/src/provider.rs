@@ -1,4 +1,4 @@
-//! Root-key providers: they give the root key back at a start.
+//! Root-key providers, which wrap the root key and unwrap it at startup.
 
 use std::fmt;
 use std::io;
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use crate::memory::LockedKey;
 use crate::random;
 
-/// The root key of a cluster, in the clear. It lives while barrier terms are sealed or opened, no longer.
+/// A cluster's plaintext root key. It is held only while barrier key terms are encrypted or decrypted.
 pub struct RootKey(LockedKey);
 
 impl RootKey {
@@ -15,12 +15,12 @@ impl RootKey {
         Self(random::key())
     }
 
-    /// Takes a key that a provider unwrapped.
+    /// Creates a root key from the bytes that a provider unwrapped.
     pub const fn from_secret(secret: LockedKey) -> Self {
         Self(secret)
     }
 
-    /// The key itself, for a provider that wraps it.
+    /// Returns the key, for a provider to wrap.
     pub const fn expose_secret(&self) -> &LockedKey {
         &self.0
     }
@@ -32,17 +32,17 @@ impl fmt::Debug for RootKey {
     }
 }
 
-/// The way in which a provider keeps its key. The numbers stand in the keyring file and are never used again.
+/// How a provider protects its key. The discriminants are stored in the keyring file and must never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum ProviderKind {
-    /// A file on this machine, see [`crate::Keyfile`].
+    /// A local file. See [`crate::Keyfile`].
     Keyfile = 1,
-    /// A passphrase, through Argon2id.
+    /// A passphrase, stretched with Argon2id.
     Passphrase = 2,
-    /// Shares of a key, of which a threshold is needed.
+    /// Shamir shares, of which a threshold is required.
     Shamir = 3,
-    /// A hardware module.
+    /// A hardware security module.
     Pkcs11 = 4,
 }
 
@@ -59,15 +59,14 @@ impl ProviderKind {
 }
 
 impl ProviderKind {
-    /// All of them.
     pub const ALL: [Self; 4] = [Self::Keyfile, Self::Passphrase, Self::Shamir, Self::Pkcs11];
 
-    /// Returns whether an operator has to give the provider something each time, see [`Attended`].
+    /// Returns whether the provider needs input from an operator on every use. See [`Attended`].
     pub const fn is_attended(self) -> bool {
         matches!(self, Self::Passphrase | Self::Shamir)
     }
 
-    /// The name of the kind in configurations and messages.
+    /// Returns the name used in configuration files and messages.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Keyfile => "keyfile",
@@ -84,22 +83,20 @@ impl fmt::Display for ProviderKind {
     }
 }
 
-/// A provider by name, as it stands in the keyring.
+/// Identifies a provider in the keyring.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ProviderName {
-    /// The sort of provider.
     pub kind: ProviderKind,
-    /// The id of the provider, unique among those of its kind.
+    /// Unique among providers of the same kind.
     pub id: String,
 }
 
 impl ProviderName {
-    /// The name of this provider.
     pub fn of(provider: &dyn RootKeyProvider) -> Self {
         Self { kind: provider.kind(), id: provider.id().to_owned() }
     }
 
-    /// Returns whether this is the name of that provider.
+    /// Returns whether this name identifies `provider`.
     pub fn is_of(&self, provider: &dyn RootKeyProvider) -> bool {
         self.kind == provider.kind() && self.id == provider.id()
     }
@@ -111,18 +108,15 @@ impl fmt::Display for ProviderName {
     }
 }
 
-/// A provider that was asked and failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{name} failed")]
 pub struct ProviderFailure {
-    /// The provider.
     pub name: ProviderName,
-    /// The reason of the failure.
     pub source: ProviderError,
 }
 
 impl ProviderFailure {
-    /// The failure in one line, with its causes.
+    /// Formats the failure and its source chain on one line.
     pub fn with_causes(&self) -> String {
         let mut text = self.to_string();
         let mut cause = std::error::Error::source(self);
@@ -134,50 +128,31 @@ impl ProviderFailure {
     }
 }
 
-/// The reason why a provider could not do its work.
 #[derive(Debug, thiserror::Error)]
 pub enum ProviderError {
-    /// A file could not be read or written.
     #[error("could not {what} {}", path.display())]
     Io {
         /// The operation that failed.
         what: &'static str,
-        /// The file.
         path: PathBuf,
-        /// The error of the system.
         source: io::Error,
     },
-    /// A file that others may read or have put there.
+    /// A file that other users can read or could have created.
     #[error("{} {why}", path.display())]
-    Unsafe {
-        /// The file.
-        path: PathBuf,
-        /// The reason why the file is unsafe.
-        why: &'static str,
-    },
-    /// A file that holds no key.
+    Unsafe { path: PathBuf, why: &'static str },
+    /// A keyfile with invalid content.
     #[error("{} holds no key: {why}. A keyfile has 32 raw bytes or 64 hexadecimal digits", path.display())]
     Malformed {
-        /// The file.
         path: PathBuf,
         /// The problem with the content. It never quotes the content.
         why: String,
     },
-    /// The key is another one than when the provider was opened.
+    /// The key has changed since the provider was opened.
     #[error("{} holds another key than before", path.display())]
-    Changed {
-        /// The file.
-        path: PathBuf,
-    },
-    /// A file that holds something else than it must.
+    Changed { path: PathBuf },
+    /// A file with unusable content.
     #[error("{} {why}", path.display())]
-    Content {
-        /// The file.
-        path: PathBuf,
-        /// The fault.
-        why: &'static str,
-    },
-    /// A token without the key that is named.
+    Content { path: PathBuf, why: &'static str },
     #[error("token {token} has no AES key {key}")]
     NoKey {
         /// The label of the token.
@@ -185,67 +160,53 @@ pub enum ProviderError {
         /// The label of the key.
         key: String,
     },
-    /// A label that no token or key has.
     #[error("a token has a label of 1 to 32 bytes, a key one of 1 to 128, without control characters")]
     Label,
-    /// A passphrase that may not be chosen.
+    /// A passphrase that does not meet the requirements.
     #[error("a passphrase {0}")]
     Weak(&'static str),
-    /// Shares that do not open the wrap.
+    /// The unseal shares cannot unwrap the root key.
     #[error(transparent)]
     Shares(#[from] crate::shamir::ShareError),
-    /// A wrap of a form that this build does not know, or with parameters outside of its bounds.
+    /// The wrap has an unknown format or out-of-range parameters.
     #[error("the wrapped root key has {0}")]
     Form(&'static str),
-    /// The wrap was made by another key, for another keyring, or was changed.
+    /// The wrap was created with another key or for another keyring, or was modified.
     #[error("the wrapped root key was refused")]
     Refused,
-    /// None of the passphrases that were given opens the wrap.
+    /// None of the given passphrases unwraps the root key.
     #[error("wrong passphrase")]
     WrongPassphrase,
-    /// The provider cannot be reached or used now.
+    /// The provider is currently unreachable or unusable.
     #[error("the provider is not available: {0}")]
     Unavailable(String),
 }
 
 /// Wraps and unwraps the root key.
 pub trait RootKeyProvider: Send + Sync {
-    /// Names the provider's key, at most 255 bytes; the keyring finds its wrap by kind and id.
+    /// Returns the ID of the provider's key, at most 255 bytes. The keyring looks up wraps by kind and ID.
     fn id(&self) -> &str;
 
-    /// The sort of provider.
     fn kind(&self) -> ProviderKind;
 
-    /// Wraps the root key, bound to `aad`; at most 4 KiB.
-    ///
-    /// # Errors
-    /// Why the provider could not.
+    /// Wraps the root key, bound to `aad`. The result must not exceed 4 KiB.
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError>;
 
-    /// Wraps another root key in the place of `old`, which this provider made.
-    ///
-    /// # Errors
-    /// As [`Self::wrap`].
+    /// Wraps a new root key to replace `old`, an earlier wrap from this provider.
     fn rewrap(&self, old: &[u8], root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
         let _made_anew = old;
         self.wrap(root, aad)
     }
 
-    /// Unwraps what [`Self::wrap`] wrapped with the same `aad`.
-    ///
-    /// # Errors
-    /// Why the provider could not.
+    /// Unwraps the output of [`Self::wrap`], given the same `aad`.
     fn unwrap(&self, wrapped: &[u8], aad: &[u8]) -> Result<RootKey, ProviderError>;
 
-    /// Checks that the provider could unwrap now.
-    ///
-    /// # Errors
-    /// What stands in its way.
+    /// Checks that the provider is currently able to unwrap.
     fn health(&self) -> Result<(), ProviderError>;
 }
 
-/// A provider that opens by itself: a server makes it from its configuration at a start and keeps it.
+/// A provider that needs no operator input. The server creates it from its configuration at startup and keeps it.
 pub trait Unattended: RootKeyProvider {}
 
-/// A provider that opens with what an operator gives: it is made for one request and dropped with it.
+/// A provider that needs operator input. It is created for one request and dropped afterwards.
 pub trait Attended: RootKeyProvider {}

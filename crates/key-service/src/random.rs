@@ -1,33 +1,34 @@
-//! The one place where randomness enters.
+//! The crate's only source of randomness.
 
 use types::Plaintext;
 
 use crate::memory::LockedKey;
 
-/// Draws `N` bytes from the operating system: nonces, salts, ids, suffixes. Keys are drawn where they live.
+/// Returns `N` random bytes from the operating system, for nonces, salts, IDs and suffixes. Keys are generated in place
+/// instead.
 ///
 /// # Panics
-/// When the operating system has no entropy to give. Nothing can be sealed safely after that, so the node stops.
+/// If the OS random number generator fails. Nothing can be encrypted safely after that, so the node stops.
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut drawn = [0; N];
     fill(&mut drawn);
     drawn
 }
 
-/// Draws so many bytes that go to a caller in the clear.
+/// Returns `length` random bytes that are handed to a caller as plaintext.
 ///
 /// # Panics
-/// As [`bytes`].
+/// As for [`bytes`].
 pub fn plaintext(length: usize) -> Plaintext {
     let mut drawn = vec![0; length];
     fill(&mut drawn);
     Plaintext::new(drawn)
 }
 
-/// Draws a key where it will live.
+/// Generates a key directly in locked memory.
 ///
 /// # Panics
-/// As [`bytes`].
+/// As for [`bytes`].
 pub(crate) fn key() -> LockedKey {
     let born = LockedKey::born(|key| {
         fill(key);
@@ -39,10 +40,10 @@ pub(crate) fn key() -> LockedKey {
     }
 }
 
-/// Fills what is to hold random bytes where they will live.
+/// Fills `out` with random bytes in place.
 ///
 /// # Panics
-/// As [`bytes`].
+/// As for [`bytes`].
 pub(crate) fn fill(out: &mut [u8]) {
     getrandom::fill(out).expect("the operating system gives randomness");
 }

@@ -1,6 +1,7 @@
-//! A secret that is sealed under the one before it, which lies in another place.
+//! Encrypts a secret under its predecessor, which is stored elsewhere.
 //!
-//! The next key of a certificate needs no protection of its own then: a disk that holds it alone gives nothing away.
+//! A certificate's next private key then needs no protection of its own: a disk that holds only the successor reveals
+//! nothing.
 
 use hkdf::Hkdf;
 use sha2::Sha256;
@@ -12,18 +13,15 @@ use crate::random;
 
 const LABEL: &[u8] = b"conclave/successor/v1";
 
-/// Seals a secret under the one before it. That one must have been drawn at random, as private keys are.
+/// Encrypts `secret` under its predecessor `under`, which must be randomly generated, like a private key.
 ///
 /// # Panics
-/// When the operating system has no randomness.
+/// If the operating system's random number generator fails.
 pub fn seal_successor(secret: &[u8], under: &[u8]) -> Vec<u8> {
     committing_aead::seal_value(&random::bytes(), &key_of(under), LABEL, secret)
 }
 
-/// Opens what [`seal_successor`] sealed.
-///
-/// # Errors
-/// [`Refused`].
+/// Decrypts the output of [`seal_successor`].
 pub fn open_successor(sealed: &[u8], under: &[u8]) -> Result<Zeroizing<Vec<u8>>, Refused> {
     committing_aead::open_value(&key_of(under), LABEL, sealed)
 }

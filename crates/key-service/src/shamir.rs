@@ -1,12 +1,14 @@
-//! The Shamir provider: a key in shares, of which a threshold gives it back and fewer tell nothing.
+//! Shamir root key provider. Its key is split into unseal shares: any `threshold` shares reconstruct it, and fewer
+//! reveal nothing.
 //!
 //! ```text
 //! wrap = version u8 = 1 | threshold u8 | count u8 | set 8 | digest 16 of each share, by index | key blob
 //! ```
 //!
-//! The key blob is the root key under the shared key, see `committing_aead.rs`; its AAD is the given one, then all of the
-//! wrap before it. The digests name a share that claims to be of the set and is forged; a share is 32 random bytes, of
-//! which a digest tells nothing. The commitment of the blob has the last word: it refuses any other key.
+//! The key blob is the root key, encrypted under the shared key with a key commitment. Its AAD is the caller's AAD
+//! followed by all preceding bytes of the wrap. The digests identify a forged share that claims to belong to the set. A
+//! share is 32 random bytes, so its digest reveals nothing. The blob's commitment is the final check: it rejects any
+//! other key.
 
 mod gf256;
 mod share;
@@ -24,89 +26,70 @@ use crate::random;
 
 pub use self::share::{SET_BYTES, Share, ShareFormatError, ShareSet};
 
-/// The most shares of a set.
+/// Maximum number of shares in a set.
 pub const MAX_SHARES: u8 = 32;
-/// The least threshold: one share would be the key.
+/// Minimum threshold. With a threshold of 1, each share would be the key itself.
 pub const MIN_THRESHOLD: u8 = 2;
 const VERSION: u8 = 1;
 const DIGEST_BYTES: usize = 16;
 const SHARE_LABEL: &[u8] = b"conclave/shamir/share/v1";
 
-/// The reason why shares do not open the wrap.
+/// An error creating unseal shares or using them to unwrap the root key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareError {
-    /// A set that may not be.
     #[error("a set has a threshold of 2 or more, and no more than 32 shares")]
     Numbers,
-    /// A text that is no share.
     #[error("share number {place} of those given {source}")]
     Format {
-        /// The place of the share among those given, from 1.
+        /// One-based position of the share in the input.
         place: usize,
-        /// The fault of the share.
         source: ShareFormatError,
     },
-    /// A share of another set.
     #[error("share {index} is of set {found}, and the shares of set {expected} are wanted")]
     Foreign {
-        /// The index that it has in its set.
+        /// Index of the share within its own set.
         index: u8,
-        /// The set of the share.
         found: ShareSet,
-        /// The wanted set.
         expected: ShareSet,
     },
-    /// A share that was given before.
     #[error("share {index} is given twice")]
-    Duplicate {
-        /// The index of the share.
-        index: u8,
-    },
-    /// A share of a set that the keyring does not have.
+    Duplicate { index: u8 },
     #[error("share {index} is of set {found}, and the keyring has no such set")]
     NoSuchSet {
-        /// The index that it has in its set.
+        /// Index of the share within its own set.
         index: u8,
-        /// The set of the share.
         found: ShareSet,
     },
-    /// A share of this set, that is not as it was dealt.
+    /// The share names the right set, but was altered or forged.
     #[error("share {index} is not the one that was dealt")]
-    Wrong {
-        /// The index of the share.
-        index: u8,
-    },
-    /// There are too few shares.
+    Wrong { index: u8 },
     #[error("{given} shares are given, and {needed} are needed")]
-    TooFew {
-        /// Number of shares given.
-        given: usize,
-        /// The threshold.
-        needed: u8,
-    },
-    /// Shares that look right and give another key.
+    TooFew { given: usize, needed: u8 },
+    /// The shares passed the individual checks but reconstruct a different key.
     #[error("the shares do not give the key that wrapped the root key")]
     OtherKey,
 }
 
-/// A root-key provider whose key is in shares: with all of them, as they were dealt, or with those that operators gave.
+/// A root key provider backed by unseal shares. Holds either a complete, newly generated set or the shares that
+/// operators submitted.
 pub struct Shamir {
     id: String,
     set: ShareSet,
     threshold: u8,
     shares: Vec<Share>,
-    /// The digests of all shares, where all are here.
+    /// Digests of all shares. Present only for a newly generated set.
     digests: Option<Vec<u8>>,
 }
 
 impl Shamir {
-    /// Deals a new set: `count` shares, of which `threshold` are needed. The shares are handed out and not kept.
+    /// Generates a set of `count` shares, of which `threshold` are needed to unseal. Returns the provider and the
+    /// shares to distribute; the shares are not persisted.
     ///
     /// # Errors
-    /// [`ShareError::Numbers`].
+    /// [`ShareError::Numbers`] if `threshold` or `count` is out of range.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the operating system's random number generator fails.
     pub fn deal(threshold: u8, count: u8) -> Result<(Self, Vec<Share>), ShareError> {
         if threshold < MIN_THRESHOLD || threshold > count || count > MAX_SHARES {
             return Err(ShareError::Numbers);
@@ -118,18 +101,18 @@ impl Shamir {
             (1..=count).zip(dealt).map(number).collect::<Vec<Share>>()
         };
         let handed_out = deal();
-        // Users of a share do not copy it; these are the provider's own.
+        // `Share` is deliberately not `Clone`. These copies belong to the provider.
         let own: Vec<Share> = handed_out.iter().map(Share::duplicate).collect();
         let digests = own.iter().flat_map(digest).collect();
         Ok((Self { id: set.provider_id(), set, threshold, shares: own, digests: Some(digests) }, handed_out))
     }
 
-    /// Takes the shares that operators gave, in any order. More than needed are all checked.
+    /// Creates a provider from shares in any order. Shares beyond the threshold are checked too.
     ///
-    /// `expected` is the set that has a wrap in the keyring; without it the set of the first share is meant.
+    /// `expected` is the set that has a wrap in the keyring. It defaults to the set of the first share.
     ///
     /// # Errors
-    /// [`ShareError`], which names the share.
+    /// A [`ShareError`] that identifies the offending share.
     pub fn from_shares(shares: Vec<Share>, expected: Option<ShareSet>) -> Result<Self, ShareError> {
         let first = shares.first().ok_or(ShareError::TooFew { given: 0, needed: MIN_THRESHOLD })?;
         let (set, threshold, count) = (expected.unwrap_or(first.set), first.threshold, first.count);
@@ -151,10 +134,10 @@ impl Shamir {
         Ok(Self { id: set.provider_id(), set, threshold, shares, digests: None })
     }
 
-    /// Takes shares as operators typed them.
+    /// Creates a provider from shares in text form.
     ///
     /// # Errors
-    /// As [`Self::from_shares`], and [`ShareError::Format`].
+    /// [`ShareError::Format`], or any error of [`Self::from_shares`].
     pub fn from_texts<T: AsRef<str>>(texts: &[T], expected: Option<ShareSet>) -> Result<Self, ShareError> {
         let parse = |(place, text): (usize, &T)| {
             Share::parse(text.as_ref()).map_err(|source| ShareError::Format { place: place + 1, source })
@@ -162,7 +145,6 @@ impl Shamir {
         Self::from_shares(texts.iter().enumerate().map(parse).collect::<Result<_, _>>()?, expected)
     }
 
-    /// The set.
     pub const fn set(&self) -> ShareSet {
         self.set
     }
@@ -180,7 +162,7 @@ impl Shamir {
         [head, blob].concat()
     }
 
-    /// The key that was shared, if the shares are right.
+    /// Reconstructs the shared key. The result is only correct if the shares are genuine.
     fn key(&self) -> LockedKey {
         let needed = self.shares.iter().take(usize::from(self.threshold));
         gf256::combine(needed.map(|share| (share.index, &share.secret)))
@@ -192,7 +174,7 @@ impl Shamir {
         SealingKey { kind: KeyKind::Provider, account: None, id, number: 0 }
     }
 
-    /// Sees whether these shares are those of the wrap.
+    /// Verifies that the shares belong to `wrap`.
     fn check(&self, wrap: &Wrap<'_>) -> Result<(), ProviderError> {
         if wrap.set != self.set {
             return Err(ProviderError::Refused);
@@ -210,7 +192,7 @@ impl RootKeyProvider for Shamir {
         ProviderKind::Shamir
     }
 
-    /// Only a set that was dealt now knows the digests of all its shares.
+    /// Works only for a newly generated set, because it needs the digests of all shares.
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
         let digests = self.digests.as_ref();
         let digests = digests.ok_or_else(|| ProviderError::Unavailable("the set was dealt before".to_owned()))?;
@@ -219,7 +201,7 @@ impl RootKeyProvider for Shamir {
     }
 
     fn rewrap(&self, old: &[u8], root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
-        // The shares, and with them the digests, must be those that are in use.
+        // Verify that the shares, and therefore the digests, are the ones in use.
         drop(self.unwrap(old, aad)?);
         let old = Wrap::parse(old)?;
         Ok(self.wrap_with(old.count, old.digests, root, aad))
@@ -246,7 +228,6 @@ impl fmt::Debug for Shamir {
     }
 }
 
-/// A wrap in its parts.
 struct Wrap<'a> {
     head: &'a [u8],
     threshold: u8,
@@ -273,7 +254,7 @@ impl<'a> Wrap<'a> {
         Ok(Self { head: &bytes[..bytes.len() - blob.len()], threshold, count, set, digests, blob })
     }
 
-    /// Sees whether a share of this set is one that was dealt.
+    /// Verifies a share of this set against its recorded digest.
     fn check(&self, share: &Share) -> Result<(), ShareError> {
         let dealt = self.digests.chunks_exact(DIGEST_BYTES).nth(usize::from(share.index) - 1);
         let is_right =
@@ -283,7 +264,7 @@ impl<'a> Wrap<'a> {
 }
 
 impl Keyring {
-    /// The shares that a provider needs and those that were dealt; `None` for a provider without shares.
+    /// Returns a provider's threshold and share count, or `None` if it does not use shares.
     pub fn share_numbers(&self, name: &ProviderName) -> Option<(u8, u8)> {
         let wrapped = (name.kind == ProviderKind::Shamir).then(|| self.wrapped_by(name)).flatten()?;
         Wrap::parse(wrapped).ok().map(|wrap| (wrap.threshold, wrap.count))
@@ -291,11 +272,12 @@ impl Keyring {
 }
 
 impl Share {
-    /// Compares one share with the keyring's record of its set, before there are enough shares to open anything. So a
-    /// forged share takes no good one's place.
+    /// Verifies a single share against the keyring's digests. This works before the threshold is reached, so a forged
+    /// share cannot displace a valid one.
     ///
     /// # Errors
-    /// [`ShareError::NoSuchSet`] and [`ShareError::Wrong`]; [`ProviderError::Form`] for a wrap that cannot be read.
+    /// [`ShareError::NoSuchSet`] or [`ShareError::Wrong`] for a bad share, and [`ProviderError::Form`] for a malformed
+    /// wrap.
     pub fn check(&self, keyring: &Keyring) -> Result<(), ProviderError> {
         let name = ProviderName { kind: ProviderKind::Shamir, id: self.set.provider_id() };
         let wrapped = keyring.wrapped_by(&name);
@@ -370,7 +352,7 @@ mod tests {
         let mut other_numbers = picked(&shares, &[0, 1]);
         other_numbers[1].threshold = 2;
         assert_eq!(Shamir::from_shares(other_numbers, None).unwrap_err(), ShareError::Wrong { index: 2 });
-        // All of them forged alike: a set that needs fewer shares than the one that was dealt.
+        // All shares forged consistently, to claim a lower threshold than the real one.
         let mut fewer = picked(&shares, &[0, 1]);
         fewer.iter_mut().for_each(|share| share.threshold = 2);
         let refused = Shamir::from_shares(fewer, None).unwrap().unwrap(&wrap, b"aad").unwrap_err();
@@ -432,7 +414,7 @@ mod tests {
         let (_, strangers) = Shamir::deal(3, 5).unwrap();
         let refused = strangers[1].check(&keyring);
         assert!(matches!(refused, Err(ProviderError::Shares(ShareError::NoSuchSet { index: 2, .. }))));
-        // More of a set than were dealt.
+        // An index beyond the real share count.
         let beyond = Share { index: 6, count: 6, ..shares[0].duplicate() };
         assert!(beyond.check(&keyring).is_err());
     }

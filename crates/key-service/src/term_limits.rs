@@ -1,18 +1,19 @@
-//! The bounds of a barrier term: the age and the number of records from which it is due to be followed by a new one.
+//! Age and record limits that make a barrier key term due for rotation.
 //!
-//! A term whose age is not known is due. That is so for terms from version 1 of the keyring file, which had no dates.
+//! A term of unknown age is always due. This applies to terms from version 1 of the keyring file, which stored no
+//! dates.
 
 use std::time::Duration;
 
 use types::Timestamp;
 
-/// The age and the number of records after which a barrier term is replaced. Random nonces need no such bound. It
-/// limits what an attacker can read with one term.
+/// The age and record count at which a barrier key term is rotated. Random nonces do not require these limits; they
+/// bound what an attacker can read with one compromised term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TermBounds {
-    /// Age from which a term is due.
+    /// Age at which a term becomes due.
     pub age: Duration,
-    /// Number of records from which a term is due.
+    /// Number of encrypted records at which a term becomes due.
     pub records: u64,
 }
 
@@ -22,18 +23,18 @@ impl Default for TermBounds {
     }
 }
 
-/// The reason why a term is due.
+/// Why a barrier key term is due for rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TermDue {
-    /// The term is as old as it may become, or its age is not known.
+    /// The term has reached the age limit, or its age is unknown.
     Age,
-    /// The term has sealed as many records as it may.
+    /// The term has reached the record limit.
     Records,
 }
 
 impl TermBounds {
-    /// Returns whether a term is due at `now` that was made at `created` and has sealed `records`. `created` is `None`
-    /// for terms from a format that did not keep it.
+    /// Returns why a term that has encrypted `records` records is due at `now`, or `None` if it is not due. `created`
+    /// is `None` for terms from a format that did not store it.
     pub fn due(&self, created: Option<Timestamp>, records: u64, now: Timestamp) -> Option<TermDue> {
         let Some(created) = created else { return Some(TermDue::Age) };
         let age = Duration::from_millis(now.as_millis().saturating_sub(created.as_millis()));

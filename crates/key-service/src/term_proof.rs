@@ -1,11 +1,12 @@
-//! Proof that a node holds a barrier term: an Ed25519 signature by a key that is derived from the term.
+//! Proof of possession of a barrier key term: an Ed25519 signature by a key derived from the term.
 //!
 //! ```text
-//! seed = HKDF-Expand(SHA-256, subkey of the term that seals keys, "conclave/barrier/proof/v1")
+//! seed = HKDF-Expand(SHA-256, the term's key-wrapping subkey, "conclave/barrier/proof/v1")
 //! ```
 //!
-//! It is a signature and no MAC, so that a sealed node can check it: the public key says nothing of the term and may
-//! lie on a disk in the clear. The seed comes from a subkey because the subkeys are all that nodes hand on.
+//! The proof is a signature rather than a MAC so that a sealed node can verify it: the public key reveals nothing about
+//! the term and can be stored in plaintext. The seed is derived from a subkey because nodes transfer only subkeys to
+//! each other.
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,12 +21,12 @@ use crate::barrier::{Barrier, Term};
 const LABEL: &[u8] = b"conclave/barrier/proof/v1";
 const PUBLIC_KEY_BYTES: usize = 32;
 
-/// The public key that checks signatures by holders of one barrier term. It is no secret.
+/// The public key that verifies signatures by holders of one barrier key term. It is not secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct TermPublicKey([u8; PUBLIC_KEY_BYTES]);
 
 impl TermPublicKey {
-    /// Checks that a holder of the term has signed `message`, with [`Barrier::sign`].
+    /// Returns whether `signature` was created over `message` with [`Barrier::sign`] by a holder of the term.
     pub fn has_signed(&self, message: &[u8], signature: &[u8]) -> bool {
         UnparsedPublicKey::new(&ED25519, &self.0).verify(message, signature).is_ok()
     }
@@ -54,13 +55,13 @@ impl FromStr for TermPublicKey {
 }
 
 impl Barrier {
-    /// Signs as a holder of a term; `None` when the term is not here.
+    /// Signs `message` to prove possession of `term`. Returns `None` if the barrier does not hold the term.
     pub fn sign(&self, term: u32, message: &[u8]) -> Option<Vec<u8>> {
         let held = self.term(term)?;
         Some(key_pair(&held).sign(message).as_ref().to_vec())
     }
 
-    /// The public key of a term; `None` when the term is not here.
+    /// Returns the public key of `term`, or `None` if the barrier does not hold it.
     pub fn public_key(&self, term: u32) -> Option<TermPublicKey> {
         let held = self.term(term)?;
         let key_pair = key_pair(&held);
@@ -68,7 +69,8 @@ impl Barrier {
     }
 }
 
-/// The pair is made for each use and not kept: aws-lc zeroizes it when it is freed, but does not lock its page.
+/// Derives the key pair on every use instead of caching it: aws-lc zeroizes it when freed, but does not lock its
+/// memory.
 fn key_pair(term: &Term) -> Ed25519KeyPair {
     let subkey = Hkdf::<Sha256>::from_prk(term.keys.expose_secret()).expect("32 bytes are a pseudorandom key");
     let mut seed = Zeroizing::new([0; 32]);
@@ -100,7 +102,7 @@ mod tests {
         assert!(!key.has_signed(b"message", &barrier.sign(2, b"message").unwrap()));
     }
 
-    /// Nodes get newer terms as subkeys, and must come to the same key.
+    /// Nodes receive newer terms as subkeys and must derive the same key from them.
     #[test]
     fn those_that_were_handed_a_term_hold_the_same_key() {
         let (old, new) = (barrier(), barrier());
@@ -109,7 +111,7 @@ mod tests {
         assert_eq!(old.public_key(2), new.public_key(2));
     }
 
-    /// The public key lies on the disks of nodes.
+    /// Nodes store the public key on disk, so it must not change.
     #[test]
     fn a_public_key_is_the_recorded_one_and_survives_its_text() {
         let key = barrier().public_key(1).unwrap();

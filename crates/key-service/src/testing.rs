@@ -1,5 +1,5 @@
-//! Keys in the clear, for tests that search memory and disks for them. It is not there without the feature `testing`,
-//! which no crate of the product switches on.
+//! Access to plaintext keys, for tests that scan memory and disks for them. Requires the `testing` feature, which no
+//! production crate enables.
 
 use crate::barrier::Barrier;
 use crate::data_key::DataKey;
@@ -7,7 +7,7 @@ use crate::key_material::KeyMaterial;
 use crate::provider::RootKey;
 
 impl Barrier {
-    /// The two subkeys of each term, one after the other.
+    /// Returns both subkeys of every barrier key term.
     pub fn danger_expose_terms(&self) -> Vec<[u8; 32]> {
         let halves = |subkeys: &[u8]| {
             let (halves, _) = subkeys.as_chunks::<32>();
@@ -18,21 +18,18 @@ impl Barrier {
 }
 
 impl RootKey {
-    /// The key.
     pub fn danger_expose(&self) -> [u8; 32] {
         *self.expose_secret().expose_secret()
     }
 }
 
 impl KeyMaterial {
-    /// The key.
     pub fn danger_expose(&self) -> [u8; 32] {
         *self.secret().expose_secret()
     }
 }
 
 impl DataKey {
-    /// The key.
     pub fn danger_expose(&self) -> [u8; 32] {
         *self.secret().expose_secret()
     }

@@ -1,14 +1,14 @@
-//! Barrier terms on their way to a peer that has no root-key provider at hand.
+//! Transfer of barrier key terms to a peer that has no root key provider available.
 //!
-//! The asking node draws a key pair for one transfer. The giving node draws another one, agrees with it on a secret by
-//! X25519, and encrypts its terms under a key that HKDF-SHA256 makes of that secret, of both public keys and of the
-//! `binding` that both sides know. Who asked for it is not known here: the asking node's certificate has to sign its
-//! public key.
+//! The recipient and the sender each generate an ephemeral key pair and agree on a secret with X25519. The sender
+//! encrypts its terms under a key that HKDF-SHA256 derives from that secret, both public keys, and a `binding` known to
+//! both sides. This module does not authenticate the recipient: its public key must be signed with its node
+//! certificate.
 //!
 //! ```text
-//! transfer  = public key of the giving side 32 | ciphertext | tag 16
+//! transfer  = sender public key 32 | ciphertext | tag 16
 //! plaintext = (number u32 | subkeys 64)*
-//! info      = "conclave/barrier-transfer/v1" | cluster id 16 | asking public key 32 | giving public key 32 | binding
+//! info      = "conclave/barrier-transfer/v1" | cluster id 16 | recipient public key 32 | sender public key 32 | binding
 //! ```
 
 use std::fmt;
@@ -29,36 +29,36 @@ const PUBLIC_KEY_BYTES: usize = 32;
 const TERM_BYTES: usize = 4 + SUBKEYS_BYTES;
 const LABEL: &[u8] = b"conclave/barrier-transfer/v1";
 
-/// Terms that did not come over: another key, another binding, or bytes that were changed.
+/// A transfer failed because of a wrong key, a wrong binding or modified bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the barrier terms cannot be transferred: {0}")]
 pub struct TransferRefused(&'static str);
 
-/// The key pair of one transfer, on the asking side. aws-lc zeroizes the private key when it is freed.
+/// The recipient's ephemeral key pair for one transfer. aws-lc zeroizes the private key when it is freed.
 pub struct TransferKey {
     private: EphemeralPrivateKey,
     public: [u8; PUBLIC_KEY_BYTES],
 }
 
 impl TransferKey {
-    /// Draws a key pair.
+    /// Generates a key pair.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the operating system's random number generator fails.
     pub fn generate() -> Self {
         let (private, public) = draw();
         Self { private, public }
     }
 
-    /// The public key, to be signed and sent.
+    /// Returns the public key, which the caller signs and sends to the peer.
     pub const fn public(&self) -> &[u8; PUBLIC_KEY_BYTES] {
         &self.public
     }
 
-    /// Opens what [`Barrier::seal_for`] made for this key.
+    /// Decrypts a transfer that [`Barrier::seal_for`] created for this key.
     ///
     /// # Errors
-    /// [`TransferRefused`] when it was made for another key, cluster or binding, or was changed.
+    /// [`TransferRefused`] if the transfer was modified or was created for a different key, cluster or binding.
     pub fn open(self, cluster: ClusterId, binding: &[u8], transfer: &[u8]) -> Result<Barrier, TransferRefused> {
         let mut reader = Reader::new(transfer);
         let giving = *reader.array::<PUBLIC_KEY_BYTES>().ok_or(TransferRefused("it is cut short"))?;
@@ -75,16 +75,17 @@ impl TransferKey {
 }
 
 impl Barrier {
-    /// Encrypts all terms for the side that drew `asking`, see [`TransferKey`].
+    /// Encrypts all terms for the owner of the public key `asking`. See [`TransferKey`].
     ///
     /// # Correctness
-    /// Whoever holds that key can read everything that the cluster writes: the caller has made sure who asks.
+    /// Whoever holds the matching private key can read everything the cluster writes. The caller must have
+    /// authenticated the recipient.
     ///
     /// # Errors
-    /// [`TransferRefused`] for a public key that is none.
+    /// [`TransferRefused`] if the public key is invalid.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the operating system's random number generator fails.
     pub fn seal_for(&self, asking: &[u8], binding: &[u8]) -> Result<Vec<u8>, TransferRefused> {
         let asking: &[u8; PUBLIC_KEY_BYTES] =
             asking.try_into().map_err(|_| TransferRefused("a public key has 32 bytes"))?;
@@ -118,7 +119,8 @@ fn info(cluster: ClusterId, asking: &[u8], giving: &[u8], binding: &[u8]) -> Vec
     [LABEL, &cluster.0, asking, giving, binding].concat()
 }
 
-/// Agrees with `theirs` and lends key and nonce, which are used once: both are of this one agreement.
+/// Performs the key agreement with `theirs` and passes the derived key and nonce to `lend`. Both are unique to this
+/// agreement and used once.
 fn with_key<T>(
     private: EphemeralPrivateKey,
     theirs: &[u8],

@@ -1,4 +1,4 @@
-//! XChaCha20-Poly1305 from one buffer into another.
+//! XChaCha20-Poly1305 with separate input and output buffers.
 
 use chacha20poly1305::aead::inout::InOutBuf;
 use chacha20poly1305::{AeadInOut, KeyInit, XChaCha20Poly1305};
@@ -6,11 +6,11 @@ use chacha20poly1305::{AeadInOut, KeyInit, XChaCha20Poly1305};
 pub(crate) const NONCE_BYTES: usize = 24;
 pub(crate) const TAG_BYTES: usize = 16;
 
-/// The tag did not fit key, nonce, AAD and ciphertext.
+/// The authentication tag does not match the key, nonce, AAD and ciphertext.
 #[derive(Debug)]
 pub(crate) struct TagMismatch;
 
-/// Encrypts `plaintext` into `ciphertext`, which has the same length, and answers the tag.
+/// Encrypts `plaintext` into `ciphertext`, which must have the same length, and returns the tag.
 pub(crate) fn encrypt(
     key: &[u8; 32],
     nonce: &[u8; NONCE_BYTES],
@@ -23,10 +23,10 @@ pub(crate) fn encrypt(
     tag.expect("a message has less than 256 GiB").into()
 }
 
-/// Decrypts `ciphertext` into `plaintext`, which has the same length, if the tag fits.
+/// Verifies the tag and decrypts `ciphertext` into `plaintext`, which must have the same length.
 ///
 /// # Errors
-/// [`TagMismatch`]; `plaintext` stays as it is then.
+/// [`TagMismatch`], in which case `plaintext` is left unchanged.
 pub(crate) fn decrypt(
     key: &[u8; 32],
     nonce: &[u8; NONCE_BYTES],

@@ -23,10 +23,10 @@ const PIN: &str = "fedcba123456";
 const TOKEN: &str = "conclave test";
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
-/// Time for an answer. No test waits for it to pass: a busy machine may answer late.
+/// Response timeout. It is generous because a busy machine may respond late, and no test waits for it to expire.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A token in a directory of its own.
+/// A token in its own temporary directory.
 struct SoftHsm {
     dir: TempDir,
 }
@@ -60,7 +60,7 @@ impl SoftHsm {
     }
 
     fn write_pin(&self, pin: &str) {
-        // A new file each time, so that it has changed by its time as well.
+        // Recreate the file, so that its timestamp changes too.
         let path = self.path("pin");
         let _ = fs::remove_file(&path);
         fs::write(&path, format!("{pin}\n")).unwrap();
@@ -88,7 +88,7 @@ impl SoftHsm {
         Pkcs11::new(self.config(key)).unwrap()
     }
 
-    /// A provider whose key has been made.
+    /// Returns a provider after creating its key on the token.
     fn with_key(&self, key: &str) -> Pkcs11 {
         let provider = self.provider(key);
         provider.create_key().unwrap();
@@ -134,7 +134,7 @@ fn a_wrap_opens_under_its_key_and_aad_only() {
     assert!(one.unwrap(&wrap, b"aad").unwrap().expose_secret().ct_eq(unsealed.root.expose_secret()));
     assert!(matches!(one.unwrap(&wrap, b"other"), Err(ProviderError::Refused)));
     assert!(matches!(other.unwrap(&wrap, b"aad"), Err(ProviderError::Refused)));
-    // One bit of IV, length, ciphertext and tag of the token, and of the blob behind them.
+    // Flip one bit in each of the token's IV, length, ciphertext and tag, and in the blob that follows them.
     for byte in [2, 13, 14, 16, 47, 48, 63, 64, wrap.len() - 1] {
         let mut changed = wrap.clone();
         changed[byte] ^= 1;
@@ -163,7 +163,7 @@ fn the_death_of_the_helper_costs_at_most_one_use() {
     let (keyring, sealed) = sealed_by(&provider);
     let first = provider.helper_pid().unwrap();
     kill(first);
-    // The end of the helper may be noticed before the next request, or by it.
+    // The helper's exit may be noticed before the next request or during it.
     if let Err(error) = provider.health() {
         assert!(error.to_string().contains("its helper has ended"), "{error}");
     }
@@ -211,13 +211,13 @@ fn without_the_token_the_provider_is_named_and_another_one_opens() {
     assert!(matches!(&second.failures[..], [failure] if failure.name.is_of(&provider)));
     assert!(second.barrier.open(SealedKind::StateRecord, b"key", &sealed).is_ok());
 
-    // Put back, it opens without a new provider.
+    // Once the token is back, the same provider works again.
     fs::remove_dir(hsm.tokens()).unwrap();
     fs::rename(&aside, hsm.tokens()).unwrap();
     opens(&keyring, &provider, &sealed);
 }
 
-/// The PIN and the keys are nowhere that other users of the machine could look.
+/// The PIN and keys must not be visible to other users of the machine.
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
 fn the_pin_stands_in_no_argument_and_no_environment() {
@@ -227,7 +227,7 @@ fn the_pin_stands_in_no_argument_and_no_environment() {
     let process = Path::new("/proc").join(provider.helper_pid().unwrap().to_string());
     let holds_pin = |bytes: &[u8]| bytes.windows(PIN.len()).any(|window| window == PIN.as_bytes());
     assert!(!holds_pin(&fs::read(process.join("cmdline")).unwrap()));
-    // Other users may not look into a process that may not be dumped; root may.
+    // Only root can inspect a non-dumpable process.
     if let Ok(environment) = fs::read(process.join("environ")) {
         assert!(!holds_pin(&environment));
         assert!(environment.starts_with(b"SOFTHSM2_CONF="), "it inherits nothing");

@@ -1,8 +1,8 @@
-//! HTTP/2 channels to peers and to client ports.
+//! HTTP/2 channels to peer ports and client ports.
 //!
-//! A channel connects when it is first used and again after its connection was lost; the address is resolved at
-//! each connect. A connection that answers no ping is given up within the keep-alive interval and timeout, so that
-//! calls on a cut link fail fast instead of waiting for TCP. Both functions must run inside a tokio runtime.
+//! A channel connects lazily and reconnects after a lost connection, resolving the address each time. A connection that
+//! does not acknowledge pings is dropped within the keep-alive interval plus timeout, so that calls over a broken link
+//! fail fast instead of waiting for TCP. Channels must be created inside a Tokio runtime.
 
 use std::io;
 use std::sync::Arc;
@@ -22,39 +22,33 @@ use tonic::transport::{Channel, Endpoint};
 use crate::exchange::{self, CallingExchange, ExchangeError, PeerLink};
 use crate::tls::{H2, OWN_H2, TlsError};
 
-/// Time for each half of a connect to a peer: name and TCP, then TLS. Either takes a round trip, which may be longer
-/// than a second.
+/// Timeout for each of the two phases of connecting to a peer: DNS and TCP, then TLS. Each takes a round trip, which
+/// may exceed one second.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Time for the exchange on a new connection to a peer, which takes two round trips.
+/// Timeout for the authentication exchange on a new peer connection, which takes two round trips.
 pub const PEER_EXCHANGE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Pause between pings to a peer, also while nothing is asked of it.
+/// Interval between pings to a peer, even on an idle connection.
 pub const PEER_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// Time for a peer's answer to a ping.
 pub const PEER_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time for each half of a connect to a client port.
+/// Timeout for each of the two phases of connecting to a client port: DNS and TCP, then TLS.
 pub const CLIENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Pause between pings to a client port while calls are under way.
+/// Interval between pings to a client port while calls are in flight.
 pub const CLIENT_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// Time for a client port's answer to a ping.
 pub const CLIENT_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A channel that could not be made. Failures to connect are not among them: calls on the channel report those.
+/// An error creating a channel. Connection failures are reported by calls on the channel instead.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// The address lacks its host or its port.
     #[error("{0:?} is not host:port")]
     Address(String),
-    /// The TLS configuration could not be built.
     #[error("the TLS configuration cannot be built")]
     Tls(#[from] TlsError),
 }
 
-/// A channel to the peer port at `address`, `host:port`. `tls` comes from
-/// [`PeerDialer::config_for`](crate::tls::PeerDialer::config_for). Each new connection begins with `exchange`; the
-/// error of one that failed is among the sources of the errors of calls.
+/// Creates a channel to the peer port at `address` (`host:port`). `tls` comes from
+/// [`PeerDialer::config_for`](crate::tls::PeerDialer::config_for).
 ///
-/// # Errors
-/// [`ConnectError::Address`] when `address` is not `host:port`.
+/// Each new connection first runs `exchange`. If that fails, its error appears in the source chain of the call's error.
 pub fn peer_channel(
     address: &str,
     tls: Arc<ClientConfig>,
@@ -69,11 +63,8 @@ pub fn peer_channel(
     Ok(target.channel(&endpoint, tls, PEER_CONNECT_TIMEOUT, Some(exchange)))
 }
 
-/// A channel to the client port at `address`, `host:port`, whose host the server's certificate must carry. `tls`
-/// comes from [`client_config`](crate::tls::client_config).
-///
-/// # Errors
-/// [`ConnectError::Address`] when `address` is not `host:port`.
+/// Creates a channel to the client port at `address` (`host:port`). The server certificate must be valid for that host.
+/// `tls` comes from [`client_config`](crate::tls::client_config).
 pub fn client_channel(address: &str, tls: Arc<ClientConfig>) -> Result<Channel, ConnectError> {
     let target = Target::parse(address)?;
     let endpoint = target
@@ -86,9 +77,9 @@ pub fn client_channel(address: &str, tls: Arc<ClientConfig>) -> Result<Channel, 
 struct Target {
     address: Arc<str>,
     server_name: ServerName<'static>,
-    /// The scheme and authority that requests carry.
+    /// The scheme and authority sent in requests.
     origin: Uri,
-    /// The address for tonic: it refuses `https` without its own TLS, which is not used.
+    /// The URI passed to tonic. It uses `http` because tonic rejects `https` unless its own TLS support is in use.
     dialled: Uri,
 }
 

@@ -1,8 +1,8 @@
-//! The exchange between two nodes on a new connection, after TLS and before HTTP/2.
+//! The authentication exchange on a new peer connection, after the TLS handshake and before HTTP/2.
 //!
-//! A certificate names a node and proves no more. The two traits here let the owner of the peer protocol ask for more
-//! before a byte of HTTP/2 is read; calls pay nothing for it. What is proven, and by which messages, is not known here.
-//! Both ends run under a time limit, and a message has a length limit.
+//! A certificate only identifies a node. The two traits here let the peer protocol require further proof before any
+//! HTTP/2 is read, at no cost per call. This module does not define the messages or what they prove. Both sides run
+//! under a timeout, and messages have a size limit.
 
 use std::error::Error;
 use std::fmt;
@@ -15,23 +15,22 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::identity::PeerIdentity;
 
-/// Bytes of one message of an exchange.
+/// Maximum size of an exchange message.
 pub const EXCHANGE_MESSAGE_BYTES: usize = 512;
-/// Bytes of [`PeerLink::binding`].
+/// Length of [`PeerLink::binding`].
 pub const BINDING_BYTES: usize = 32;
-/// Label of the TLS exporter (RFC 5705).
+/// The TLS exporter label (RFC 5705).
 const EXPORTER: &[u8] = b"EXPORTER-conclave-peer";
 
-/// The reason why an exchange has failed.
 pub type ExchangeError = Box<dyn Error + Send + Sync>;
-/// One end of an exchange under way.
+/// The future that runs one side of an exchange.
 pub type Exchanging<'a, T> = Pin<Box<dyn Future<Output = Result<T, ExchangeError>> + Send + 'a>>;
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// A connection during its exchange.
+/// A peer connection during its authentication exchange.
 pub struct PeerLink<'a> {
     stream: &'a mut dyn Stream,
     binding: [u8; BINDING_BYTES],
@@ -51,16 +50,13 @@ impl<'a> PeerLink<'a> {
         Self { stream, binding }
     }
 
-    /// Bytes that both ends of this connection know and that no other connection has. A signature over them is good on
-    /// this connection only, so an attacker between two nodes cannot pass one on.
+    /// Returns the channel binding: bytes that are known to both sides and unique to this connection. A signature over
+    /// them is valid only on this connection, so a man in the middle cannot relay it.
     pub const fn binding(&self) -> &[u8; BINDING_BYTES] {
         &self.binding
     }
 
-    /// Sends a message.
-    ///
-    /// # Errors
-    /// When the connection is lost, or the message is longer than [`EXCHANGE_MESSAGE_BYTES`].
+    /// Sends a message of at most [`EXCHANGE_MESSAGE_BYTES`].
     pub async fn send(&mut self, message: &[u8]) -> io::Result<()> {
         let length = u16::try_from(message.len()).ok().filter(|_| message.len() <= EXCHANGE_MESSAGE_BYTES);
         let length = length.ok_or(io::ErrorKind::InvalidInput)?;
@@ -68,10 +64,7 @@ impl<'a> PeerLink<'a> {
         self.stream.flush().await
     }
 
-    /// Receives a message, and reads nothing beyond it.
-    ///
-    /// # Errors
-    /// When the connection is lost, or the message is longer than [`EXCHANGE_MESSAGE_BYTES`].
+    /// Receives a message of at most [`EXCHANGE_MESSAGE_BYTES`], without reading past its end.
     pub async fn receive(&mut self) -> io::Result<Vec<u8>> {
         let length = usize::from(self.stream.read_u16().await?);
         if length > EXCHANGE_MESSAGE_BYTES {
@@ -83,40 +76,39 @@ impl<'a> PeerLink<'a> {
     }
 }
 
-/// The binding of a connection whose handshake is complete.
+/// Exports the channel binding. The TLS handshake must be complete.
 pub(crate) fn binding<Data>(tls: &ConnectionCommon<Data>) -> io::Result<[u8; BINDING_BYTES]> {
     tls.export_keying_material([0; BINDING_BYTES], EXPORTER, None).map_err(io::Error::other)
 }
 
-/// The end that has dialled.
+/// The client side of the exchange.
 pub trait CallingExchange: Send + Sync {
-    /// Runs the exchange. The connection is used after it, and given up on an error.
+    /// Runs the exchange. The connection is used on success and dropped on error.
     fn run<'a>(&'a self, link: PeerLink<'a>) -> Exchanging<'a, ()>;
 }
 
-/// Says nothing, for a server that expects nothing.
+/// The empty exchange, for a server that expects none.
 impl CallingExchange for () {
     fn run<'a>(&'a self, _: PeerLink<'a>) -> Exchanging<'a, ()> {
         Box::pin(async { Ok(()) })
     }
 }
 
-/// The end that was dialled.
+/// The server side of the exchange.
 pub trait ServingExchange: Send + Sync {
-    /// Runs the exchange with the node that the caller's certificate names. The connection serves requests after it,
-    /// and is closed on an error.
+    /// Runs the exchange with the node that the client certificate identifies. The connection serves requests on
+    /// success and is closed on error.
     fn run<'a>(&'a self, caller: &'a PeerIdentity, link: PeerLink<'a>) -> Exchanging<'a, Proven>;
 
-    /// Tells whether a connection that has shown `proven` may go on; asked every second. One that may not is closed as
-    /// at a shutdown.
+    /// Returns whether a connection that presented `proven` may stay open. Polled every second; on `false`, the
+    /// connection is drained as during a shutdown.
     fn lasts(&self, proven: Proven, age: Duration) -> bool;
 }
 
-/// The caller's proof beyond its certificate; found in the extensions of the requests of its connection.
+/// What a peer has proven in addition to its certificate. Stored in the extensions of each request on its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proven {
-    /// The peer holds this barrier term.
+    /// The peer holds the key of this barrier key term.
     Term(u32),
-    /// The peer has proven nothing.
     Nothing,
 }

@@ -1,4 +1,4 @@
-//! The identity in a verified certificate: the one URI among its subject alternative names.
+//! Node and client identities: the single URI among the subject alternative names of a verified certificate.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,57 +7,48 @@ use rustls::pki_types::CertificateDer;
 use types::{AccountId, ClusterId, NodeId};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-/// Characters of the URI that names a client.
+/// Maximum length of a client URI.
 pub const CLIENT_URI_CHARS: usize = 2_048;
 
 const SCHEME: &str = "conclave://";
 
-/// A certificate without a name, or of another kind of party than is expected.
+/// A certificate has no identity, or not the expected one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
-    /// The certificate is not X.509, or has bytes after its end.
+    /// The certificate is not X.509 or has trailing bytes.
     #[error("the certificate cannot be read")]
     Malformed,
-    /// No URI among the subject alternative names, or several.
     #[error("the certificate does not have exactly one URI among its subject alternative names")]
     NotOneUri,
-    /// The URI is not `conclave://<cluster>/node/<id>` in its one spelling.
+    /// The URI is not `conclave://<cluster>/node/<id>` in canonical form.
     #[error("the certificate's URI does not name a node")]
     NotANode,
-    /// The URI is empty, too long, without a scheme, or not printable ASCII.
+    /// The URI is empty, too long, lacks a scheme or is not printable ASCII.
     #[error("the certificate's URI does not name a client")]
     NotAClient,
-    /// A client's certificate that names a node.
     #[error("the certificate names a node where a client is asked for")]
     NodeAsClient,
-    /// A node of another cluster.
     #[error("the certificate names a node of another cluster")]
     OtherCluster,
-    /// A node of this cluster, but not the one that was dialled.
     #[error("the certificate names another node than the one that was dialled")]
     OtherNode,
 }
 
-/// A node of a cluster: `conclave://<cluster>/node/<id>`.
+/// The identity of a node: `conclave://<cluster>/node/<id>`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PeerIdentity {
-    /// The cluster that the node belongs to.
     pub cluster: ClusterId,
-    /// The node.
     pub node: NodeId,
 }
 
 impl PeerIdentity {
-    /// The URI that a node's certificate carries.
+    /// Returns the URI in the node's certificate.
     pub fn uri(&self) -> String {
         format!("{SCHEME}{}/node/{}", self.cluster, self.node)
     }
 
-    /// Parses the URI of a node. Each node has one spelling: a lower-case hyphenated UUID and a decimal number
+    /// Parses a node URI. Only the canonical form is accepted: a lower-case hyphenated UUID and a decimal number
     /// without sign or leading zeros.
-    ///
-    /// # Errors
-    /// [`IdentityError::NotANode`] for any other text.
     pub fn parse(uri: &str) -> Result<Self, IdentityError> {
         let identity = Self::read(uri).ok_or(IdentityError::NotANode)?;
         if identity.uri() == uri { Ok(identity) } else { Err(IdentityError::NotANode) }
@@ -68,40 +59,35 @@ impl PeerIdentity {
         Some(Self { cluster: cluster.parse().ok()?, node: NodeId(node.parse().ok()?) })
     }
 
-    /// Reads the node that `leaf` names.
+    /// Extracts the node identity from `leaf`.
     ///
     /// # Correctness
-    /// Says nothing about who signed `leaf`: verify it first.
-    ///
-    /// # Errors
-    /// [`IdentityError`] when it does not name exactly one node.
+    /// Does not check who signed `leaf`. Verify it first.
     pub fn from_certificate(leaf: &CertificateDer<'_>) -> Result<Self, IdentityError> {
         Self::parse(&only_uri(leaf)?)
     }
 }
 
-/// A client, by the URI that its certificate carries. What the URI may do is not decided here.
+/// The identity of a client: the URI in its certificate. Authorization happens elsewhere.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientIdentity {
     uri: Arc<str>,
 }
 
 impl ClientIdentity {
-    /// The root client of an account: `conclave://<cluster>/account/<account>/root`.
+    /// Returns the root client of an account: `conclave://<cluster>/account/<account>/root`.
     pub fn root(cluster: ClusterId, account: AccountId) -> Self {
         Self { uri: format!("{SCHEME}{cluster}/account/{account}/root").into() }
     }
 
-    /// The root client of an account that was made later: `conclave://<cluster>/tenant/<account>/root`. It is no root
-    /// of the cluster, which is what a sealed node knows [`Self::root`] for.
+    /// Returns the root client of an account created later: `conclave://<cluster>/tenant/<account>/root`. It must
+    /// differ from [`Self::root`], which a sealed node treats as the cluster's root.
     pub fn tenant_root(cluster: ClusterId, account: AccountId) -> Self {
         Self { uri: format!("{SCHEME}{cluster}/tenant/{account}/root").into() }
     }
 
-    /// Parses a client's URI: printable ASCII with a scheme, at most [`CLIENT_URI_CHARS`], not the URI of a node.
-    ///
-    /// # Errors
-    /// [`IdentityError::NotAClient`] or [`IdentityError::NodeAsClient`].
+    /// Parses a client URI. It must be printable ASCII, have a scheme and at most [`CLIENT_URI_CHARS`] characters, and
+    /// not be a node URI.
     pub fn parse(uri: &str) -> Result<Self, IdentityError> {
         if PeerIdentity::read(uri).is_some() {
             return Err(IdentityError::NodeAsClient);
@@ -113,23 +99,19 @@ impl ClientIdentity {
         Ok(Self { uri: uri.into() })
     }
 
-    /// Reads the client that `leaf` names.
+    /// Extracts the client identity from `leaf`.
     ///
     /// # Correctness
-    /// Says nothing about who signed `leaf`: verify it first.
-    ///
-    /// # Errors
-    /// [`IdentityError`] when it does not name exactly one client.
+    /// Does not check who signed `leaf`. Verify it first.
     pub fn from_certificate(leaf: &CertificateDer<'_>) -> Result<Self, IdentityError> {
         Self::parse(&only_uri(leaf)?)
     }
 
-    /// The URI.
     pub fn uri(&self) -> &str {
         &self.uri
     }
 
-    /// The account whose root this client is in `cluster`; `None` for other clients.
+    /// Returns the account if this is a root client of `cluster`.
     pub fn root_account(&self, cluster: ClusterId) -> Option<AccountId> {
         let rest = self.uri.strip_prefix(SCHEME)?.split_once("/account/")?.1;
         let account = rest.strip_suffix("/root")?.parse().ok()?;
@@ -154,7 +136,7 @@ fn only_uri(leaf: &CertificateDer<'_>) -> Result<String, IdentityError> {
     }
 }
 
-/// The URIs among the subject alternative names.
+/// Returns the URIs among the subject alternative names.
 pub(crate) fn uris<'a>(certificate: &X509Certificate<'a>) -> Result<Vec<&'a str>, IdentityError> {
     let names = certificate.subject_alternative_name().map_err(|_| IdentityError::Malformed)?;
     let uri = |name: &GeneralName<'a>| match name {

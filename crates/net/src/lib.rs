@@ -1,15 +1,13 @@
 //! TLS, certificates, listeners and connections: everything between a socket and a request.
 //!
-//! The server, `dev` and the tests share it, so that all of them speak TLS by the same rules. A node has two
-//! ports with two certificate authorities that know nothing of each other. The *peer port* takes node
-//! certificates only, and both ends check the cluster and the node that a certificate names. The *client port*
-//! asks for a client certificate and serves without one.
+//! The server, `dev` and the tests share this crate, so they all follow the same TLS rules. A node has two ports with
+//! independent certificate authorities (CAs). The *peer port* accepts only node certificates, and both sides check the
+//! cluster and node in the certificate. The *client port* requests a client certificate but does not require one.
 //!
-//! Every configuration names the `aws-lc-rs` provider itself; the provider that a process may have installed as
-//! its default is never looked at.
+//! Every configuration selects the `aws-lc-rs` provider explicitly. The process-wide default provider is never used.
 //!
-//! What a caller may do is not decided here: a request carries its [`ConnectionInfo`], and `service` and
-//! `consensus` judge it. Bodies are bounded by the fronts that read them.
+//! This crate does not authorize callers: each request carries its [`ConnectionInfo`], which `service` and `consensus`
+//! evaluate. Body sizes are limited by the APIs that read them.
 
 mod client_cert;
 pub mod connect;

@@ -1,10 +1,11 @@
-//! The peer port, from both ends: the certificate of a node, and the nodes that it takes for its peers.
+//! Mutual TLS between nodes: a node's own certificate and the verification of its peers.
 //!
-//! A certificate counts if the authority of nodes has signed it for that node, and it is in date or its key is pinned.
-//! So a cluster that was off for longer than its certificates last, or whose clocks are wrong, finds together again.
+//! A certificate is accepted if the node CA issued it for that node, and either it is within its validity period or its
+//! key is pinned. Pinning lets a cluster reconnect when its clocks are wrong or its certificates expired while it was
+//! down.
 //!
-//! Both ends share what they go by, and it can be replaced: new connections use the new certificate, also those of
-//! channels that were made before.
+//! The client and server sides share one replaceable configuration. New connections use the new certificate, even on
+//! existing channels.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,26 +33,26 @@ use crate::server_cert_error::UntrustedNodeCa;
 use crate::swappable::Current;
 use crate::tls::{H2, PROVIDER, Presence, ServerTls, TlsError, certified_key, client_verifier, refused, roots};
 
-/// Characters of an untrusted issuer's name that an error repeats.
+/// Maximum length of an untrusted issuer's name in an error message.
 const ISSUER_CHARS: usize = 128;
 
-/// SHA-256 of a public key, as its certificate has it.
+/// SHA-256 digest of a certificate's SubjectPublicKeyInfo.
 pub type KeyDigest = [u8; 32];
-/// The pinned keys of nodes.
+/// The pinned keys of each node.
 pub type Pins = BTreeMap<NodeId, Vec<KeyDigest>>;
 
-/// The certificate of a node, and the facts by which it knows its peers.
+/// A node's certificate, and the CAs and pins with which it verifies its peers.
 #[derive(Clone)]
 pub(crate) struct Peering {
     own: Arc<CertifiedKey>,
-    /// The authorities that the node was started with.
+    /// The CAs from the node's configuration.
     configured: Authorities,
-    /// Authorities of its cluster, once it knows them.
+    /// The cluster's CAs, once known. They take precedence over `configured`.
     of_cluster: Option<Authorities>,
     pins: Pins,
 }
 
-/// Authorities of nodes, for both ends of a connection.
+/// Node CAs, prepared for verifying both clients and servers.
 #[derive(Clone)]
 struct Authorities {
     pem: Arc<str>,
@@ -71,7 +72,8 @@ impl Peering {
         self.of_cluster.as_ref().unwrap_or(&self.configured)
     }
 
-    /// Verifies a certificate by the authority, at a time when it is valid if `node` has pinned its key.
+    /// Verifies a certificate with `by_authority`. If that fails and the key is pinned for `node`, retries at the
+    /// nearest time within the validity period.
     fn verify<T>(
         &self,
         leaf: &CertificateDer<'_>,
@@ -102,7 +104,7 @@ impl Peering {
         CertificateError::Other(OtherError(Arc::new(UntrustedNodeCa { issuer, trusted }))).into()
     }
 
-    /// Verifies the certificate of a node that calls.
+    /// Verifies the certificate of a connecting peer.
     pub(crate) fn verify_caller(
         &self,
         cluster: ClusterId,
@@ -126,7 +128,7 @@ impl Peering {
     }
 }
 
-/// The digest of the key in a certificate; `None` if it cannot be read.
+/// Returns the digest of a certificate's public key, or `None` if the certificate cannot be parsed.
 pub(crate) fn key_digest(leaf: &CertificateDer<'_>) -> Option<KeyDigest> {
     let (_, certificate) = X509Certificate::from_der(leaf).ok()?;
     digest(&SHA256, certificate.public_key().raw).as_ref().try_into().ok()
@@ -137,8 +139,7 @@ pub(crate) fn node_of(leaf: &CertificateDer<'_>, cluster: ClusterId) -> Result<P
     if identity.cluster == cluster { Ok(identity) } else { Err(IdentityError::OtherCluster) }
 }
 
-/// A node towards its peers: the configuration by which it dials each of them, and the one of its own peer port. Clones
-/// share the certificate.
+/// A node's peer TLS configuration, for both outbound connections and its own peer port. Clones share the certificate.
 #[derive(Clone)]
 pub struct PeerDialer {
     cluster: ClusterId,
@@ -147,12 +148,12 @@ pub struct PeerDialer {
 }
 
 impl PeerDialer {
-    /// Reads a node's certificate and key and the authority of its peers. All texts are PEM, and intermediates may
-    /// follow `certificate`.
+    /// Loads a node's certificate and key, and the node CA. All inputs are PEM, and `certificate` may include
+    /// intermediates.
     ///
     /// # Errors
-    /// [`TlsError`] when a text cannot be read, the key is of another certificate, or the own certificate is not
-    /// that of a node of `cluster`.
+    /// [`TlsError`] if an input cannot be parsed, the key does not match the certificate, or the certificate does not
+    /// belong to a node of `cluster`.
     pub fn new(node_ca: &str, certificate: &str, key: &PrivateKeyPem, cluster: ClusterId) -> Result<Self, TlsError> {
         let own = certified_key(certificate, key)?;
         let node = own_node(&own, cluster)?;
@@ -161,33 +162,30 @@ impl PeerDialer {
         Ok(Self { cluster, node, current })
     }
 
-    /// The node that the own certificate names.
+    /// Returns the node ID in this node's certificate.
     pub const fn node(&self) -> NodeId {
         self.node
     }
 
-    /// The configuration of the peer port.
+    /// Returns the server configuration for the peer port.
     ///
     /// # Errors
-    /// [`TlsError::Config`] when the provider has no TLS 1.3.
+    /// [`TlsError::Config`] if the provider does not support TLS 1.3.
     pub fn server(&self) -> Result<ServerTls, TlsError> {
         ServerTls::of_peers(self.cluster, self.current.clone())
     }
 
-    /// The digest of the own key, by which peers pin it.
-    ///
-    /// # Errors
-    /// [`TlsError::Key`] when the own certificate cannot be read.
+    /// Returns the digest of this node's public key, which peers pin.
     pub fn own_key(&self) -> Result<KeyDigest, TlsError> {
         let own = self.current.get().own.clone();
         let leaf = own.end_entity_cert().map_err(TlsError::Key)?;
         key_digest(leaf).ok_or(TlsError::OwnCertificate(IdentityError::Malformed))
     }
 
-    /// Uses another certificate of the same node on new connections. Both texts are PEM.
+    /// Switches new connections to another certificate of the same node. Both inputs are PEM.
     ///
     /// # Errors
-    /// [`TlsError`] as [`Self::new`]; the old certificate stays then.
+    /// As for [`Self::new`]. The old certificate remains in use.
     pub fn renew(&self, certificate: &str, key: &PrivateKeyPem) -> Result<(), TlsError> {
         let own = certified_key(certificate, key)?;
         if own_node(&own, self.cluster)? != self.node {
@@ -197,38 +195,32 @@ impl PeerDialer {
         Ok(())
     }
 
-    /// Takes the certificates of the cluster's authorities, PEM, and of these pinned keys on new connections. An empty
-    /// text stands for the authorities that the node was started with.
-    ///
-    /// # Errors
-    /// [`TlsError`] when the text cannot be read; nothing changes then.
+    /// Sets the cluster's CAs (PEM) and the pinned keys for new connections. An empty `node_ca` selects the configured
+    /// CAs. Nothing changes on error.
     pub fn trust(&self, node_ca: &str, pins: Pins) -> Result<(), TlsError> {
         let of_cluster = if node_ca.is_empty() { None } else { Some(Authorities::read(node_ca)?) };
         self.current.change(|before| Peering { of_cluster, pins, ..before.clone() });
         Ok(())
     }
 
-    /// The authorities and the pinned keys that [`Self::trust`] has taken last.
+    /// Returns the CAs and pins last passed to [`Self::trust`].
     pub fn trusted(&self) -> (String, Pins) {
         let current = self.current.get();
         let authorities = current.of_cluster.as_ref().map(|authorities| authorities.pem.to_string());
         (authorities.unwrap_or_default(), current.pins.clone())
     }
 
-    /// Takes other authorities in the place of those that the node was started with, PEM.
-    ///
-    /// # Errors
-    /// [`TlsError`] when the text cannot be read; nothing changes then.
+    /// Replaces the configured CAs (PEM). Nothing changes on error.
     pub fn configure(&self, node_ca: &str) -> Result<(), TlsError> {
         let configured = Authorities::read(node_ca)?;
         self.current.change(|before| Peering { configured, ..before.clone() });
         Ok(())
     }
 
-    /// Signs `message` with the key of the own certificate, see [`verify_node_signature`].
+    /// Signs `message` with this node's key. See [`verify_node_signature`].
     ///
     /// # Errors
-    /// [`TlsError::Key`] when the key is none of those that `issue-node` makes.
+    /// [`TlsError::Key`] if the key is not a P-256 key, as `issue-node` generates.
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, TlsError> {
         let signer = self.current.get().own.key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]);
         let signer =
@@ -236,10 +228,10 @@ impl PeerDialer {
         signer.sign(message).map_err(TlsError::Key)
     }
 
-    /// A configuration that connects to `node` only, whatever its address.
+    /// Returns a client configuration that accepts only `node` as the server, at any address.
     ///
     /// # Errors
-    /// [`TlsError::Config`] when the provider has no TLS 1.3.
+    /// [`TlsError::Config`] if the provider does not support TLS 1.3.
     pub fn config_for(&self, node: NodeId) -> Result<Arc<ClientConfig>, TlsError> {
         let verifier = PinnedNode {
             current: self.current.clone(),
@@ -270,17 +262,17 @@ fn own_node(own: &CertifiedKey, cluster: ClusterId) -> Result<NodeId, TlsError> 
     node_of(leaf, cluster).map(|identity| identity.node).map_err(TlsError::OwnCertificate)
 }
 
-/// Returns whether the key of a node's certificate has signed `message`, with [`PeerDialer::sign`].
+/// Verifies a signature from [`PeerDialer::sign`] against the key in `leaf`.
 ///
 /// # Correctness
-/// Says nothing about who signed `leaf`: verify it first.
+/// Does not check who signed `leaf`. Verify it first.
 pub fn verify_node_signature(leaf: &CertificateDer<'_>, message: &[u8], signature: &[u8]) -> bool {
     let Ok((_, certificate)) = X509Certificate::from_der(leaf) else { return false };
     let key = &certificate.public_key().subject_public_key.data;
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, key).verify(message, signature).is_ok()
 }
 
-/// Shows the certificate that the node has when it dials.
+/// Presents the node's current certificate on each outbound connection.
 #[derive(Debug)]
 struct OwnCertificate(Current<Peering>);
 
@@ -294,7 +286,7 @@ impl ResolvesClientCert for OwnCertificate {
     }
 }
 
-/// Verifies that a server is one certain node, by the authority and the URI of its certificate.
+/// Verifies by CA and certificate URI that the server is the expected node.
 #[derive(Debug)]
 struct PinnedNode {
     current: Current<Peering>,

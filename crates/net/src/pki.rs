@@ -1,7 +1,7 @@
-//! Certificate authorities and the certificates they issue: nodes, servers, clients, and the next authority.
+//! Certificate authorities (CAs) that issue node, server and client certificates and cross-sign other CAs.
 //!
-//! ECDSA P-256 throughout. Time is an argument; keys and serial numbers are drawn from the system. A certificate
-//! is valid from an hour before `now`, for machines whose clocks differ.
+//! All keys are ECDSA P-256. Time is passed as an argument; keys and serial numbers come from the system's random
+//! number generator. Certificates are backdated by one hour to tolerate clock skew.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -25,71 +25,60 @@ use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
 use crate::peer_tls::{self, KeyDigest};
 
 const DAY: Duration = Duration::from_secs(86_400);
-/// Validity of a certificate authority.
+/// Lifetime of a CA certificate.
 pub const AUTHORITY_VALIDITY: Duration = DAY.saturating_mul(3_650);
-/// Validity of an issued certificate.
+/// Default lifetime of a leaf certificate.
 pub const LEAF_VALIDITY: Duration = DAY.saturating_mul(365);
-/// Time before `now` at which validity begins.
+/// How far `notBefore` is backdated.
 pub const CLOCK_SLACK: Duration = Duration::from_secs(3_600);
-/// Bytes of a serial number; RFC 5280 (4.1.2.2) allows twenty.
+/// Length of a serial number. RFC 5280 (4.1.2.2) allows up to 20 bytes.
 const SERIAL_BYTES: usize = 16;
-/// Characters of a common name (RFC 5280, `ub-common-name`).
+/// Maximum length of a common name (RFC 5280, `ub-common-name`).
 const COMMON_NAME_CHARS: usize = 64;
 
-/// A certificate that could not be issued, or an authority that could not be read.
+/// An error issuing a certificate or loading a CA.
 #[derive(Debug, thiserror::Error)]
 pub enum PkiError {
-    /// Neither a DNS name nor an IP address.
     #[error("{0:?} is neither a DNS name nor an IP address")]
     Host(String),
-    /// A server needs at least one name.
     #[error("a server certificate needs a host name or an IP address")]
     NoHost,
-    /// Empty, or more than 64 characters.
     #[error("a common name has 1 to 64 characters")]
     CommonName,
-    /// The URI does not name a client.
     #[error("the client's URI is refused")]
     ClientUri(#[source] IdentityError),
-    /// The text has no usable PEM certificate.
     #[error("the certificate cannot be read: {0}")]
     CertificatePem(PemError),
-    /// The text has no usable PEM private key.
     #[error("the private key cannot be read: {0}")]
     KeyPem(PemError),
-    /// A PEM block does not hold a valid certificate.
     #[error("a certificate is damaged: it is not valid X.509")]
     Certificate,
-    /// The certificate may not sign others.
     #[error("the certificate is not that of a certificate authority")]
     NotAnAuthority,
-    /// The authority may not sign other authorities.
+    /// The CA's path length constraint forbids intermediate CAs.
     #[error("the authority may not vouch for another one")]
     NoVoucher,
-    /// The text holds no key that can sign. The parser's error is not kept, because it can quote the input.
+    /// The PEM text has no usable signing key. The parser's error is dropped because it can quote the input.
     #[error("the CA's private key is damaged or of an unsupported type")]
     Key,
-    /// The key is not the certificate's.
     #[error("the private key does not belong to the certificate")]
     KeyMismatch,
-    /// The system has no randomness.
     #[error("the system's random number generator failed")]
     Random(#[source] getrandom::Error),
-    /// Generating a key or signing failed.
+    /// Key generation or signing failed.
     #[error("the certificate cannot be made")]
     Issue(#[source] rcgen::Error),
 }
 
-/// A private key as PKCS #8 PEM: zeroed when dropped, printed by name only.
+/// A private key in PKCS #8 PEM. It is zeroized on drop, and `Debug` prints only the type name.
 pub struct PrivateKeyPem(Zeroizing<String>);
 
 impl PrivateKeyPem {
-    /// Takes ownership of PEM text, such as a file's. It is read when it is used.
+    /// Wraps PEM text, which is not parsed until it is used.
     pub fn new(pem: String) -> Self {
         Self(Zeroizing::new(pem))
     }
 
-    /// The PEM text.
     pub fn expose_secret(&self) -> &str {
         &self.0
     }
@@ -104,24 +93,18 @@ impl fmt::Debug for PrivateKeyPem {
 /// A certificate and its private key.
 #[derive(Debug)]
 pub struct Issued {
-    /// The certificate, PEM, with the vouchers of the authority that has signed it. That one is not appended.
+    /// The certificate in PEM, followed by the issuing CA's cross-certificates but not by the CA certificate itself.
     pub certificate: String,
-    /// The key of the certificate.
     pub key: PrivateKeyPem,
 }
 
-/// Times in which the certificates in `pem` are valid, in their order.
-///
-/// # Errors
-/// [`PkiError`] when there is none, or one cannot be read.
+/// Returns the validity period of each certificate in `pem`, in order. Fails if there is none or one cannot be parsed.
 pub fn validities(pem: &str) -> Result<Vec<RangeInclusive<SystemTime>>, PkiError> {
     decode_all(pem)?.iter().map(|certificate| validity(certificate).ok_or(PkiError::Certificate)).collect()
 }
 
-/// The certificates in `pem`, each by itself and in the one form that equal certificates have.
-///
-/// # Errors
-/// [`PkiError`] when there is none, or one cannot be read.
+/// Splits `pem` into individual certificates in canonical form, so that equal certificates compare equal. Fails if
+/// there is none or one cannot be parsed.
 pub fn certificates(pem: &str) -> Result<Vec<String>, PkiError> {
     let certificates = blocks(pem)?;
     for certificate in &certificates {
@@ -146,10 +129,7 @@ fn decode_first(pem: &str) -> Result<CertificateDer<'static>, PkiError> {
     decode(blocks(pem)?.first().ok_or(PkiError::Certificate)?)
 }
 
-/// The host names and IP addresses in the first certificate of `pem`.
-///
-/// # Errors
-/// [`PkiError`] when it cannot be read.
+/// Returns the host names and IP addresses in the first certificate in `pem`.
 pub fn hosts(pem: &str) -> Result<Vec<String>, PkiError> {
     let der = decode_first(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
@@ -167,7 +147,7 @@ fn address(octets: &[u8]) -> Option<IpAddr> {
     v4.or_else(|_| <[u8; 16]>::try_from(octets).map(|octets| IpAddr::V6(Ipv6Addr::from(octets)))).ok()
 }
 
-/// Returns whether the key of one of the authorities in `authorities` has signed the first certificate of `pem`.
+/// Returns whether any CA in `authorities` signed the first certificate in `pem`.
 pub fn is_signed_by(pem: &str, authorities: &str) -> bool {
     let Ok(leaf) = decode_first(pem) else { return false };
     let Ok((_, leaf)) = X509Certificate::from_der(&leaf) else { return false };
@@ -177,10 +157,7 @@ pub fn is_signed_by(pem: &str, authorities: &str) -> bool {
     })
 }
 
-/// Refuses a certificate that may not sign others.
-///
-/// # Errors
-/// [`PkiError::NotAnAuthority`], or that it cannot be read.
+/// Checks that the first certificate in `pem` is a CA certificate.
 pub fn must_be_authority(pem: &str) -> Result<(), PkiError> {
     let der = decode_first(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
@@ -188,9 +165,6 @@ pub fn must_be_authority(pem: &str) -> Result<(), PkiError> {
 }
 
 /// Returns whether the path length of the first certificate in `pem` allows an intermediate CA below it.
-///
-/// # Errors
-/// [`PkiError`] if it cannot be read.
 pub fn may_sign_authorities(pem: &str) -> Result<bool, PkiError> {
     let der = decode_first(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| PkiError::Certificate)?;
@@ -198,8 +172,8 @@ pub fn may_sign_authorities(pem: &str) -> Result<bool, PkiError> {
     Ok(constraints.is_none_or(|constraints| constraints.value.path_len_constraint != Some(0)))
 }
 
-/// Returns whether the first certificate in `pem` may stand behind clients. That of an authority for servers alone may
-/// not, and TLS does not look at the usages of authorities that it trusts.
+/// Returns whether the extended key usage of the first certificate in `pem` allows it to issue client certificates. A
+/// server-only CA must be rejected here because TLS ignores the usages of trust anchors.
 pub fn may_sign_clients(pem: &str) -> bool {
     let Ok(der) = decode_first(pem) else { return false };
     let Ok((_, certificate)) = X509Certificate::from_der(&der) else { return false };
@@ -207,7 +181,8 @@ pub fn may_sign_clients(pem: &str) -> bool {
     usages.is_ok_and(|usages| usages.is_none_or(|usages| usages.value.any || usages.value.client_auth))
 }
 
-/// SHA-256 of the public key of the first certificate in `pem`, by which peers pin it; `None` if it cannot be read.
+/// Returns the SHA-256 digest of the first certificate's public key, which peers pin, or `None` if `pem` cannot be
+/// parsed.
 pub fn key_digest(pem: &str) -> Option<KeyDigest> {
     peer_tls::key_digest(&decode_first(pem).ok()?)
 }
@@ -223,7 +198,7 @@ pub fn fingerprints_and_subjects(pem: &str) -> Vec<(String, String)> {
     certificates(pem).unwrap_or_default().iter().filter_map(describe).collect()
 }
 
-/// Names the first certificate in `pem` for a message, by its subject and the start of its fingerprint.
+/// Describes the first certificate in `pem` for a message: its subject and a fingerprint prefix.
 pub fn describe(pem: &str) -> String {
     match fingerprints_and_subjects(pem).first() {
         Some((fingerprint, subject)) => format!("\"{subject}\" (SHA-256 {fingerprint:.16})"),
@@ -231,16 +206,16 @@ pub fn describe(pem: &str) -> String {
     }
 }
 
-/// Returns whether the first certificates of two texts are of one key.
+/// Returns whether the first certificates of two PEM texts have the same public key.
 pub fn have_one_key(one: &str, other: &str) -> bool {
     key_digest(one).is_some_and(|one| key_digest(other) == Some(one))
 }
 
-/// A certificate authority that signs leaf certificates, and the one authority that takes its place.
+/// A CA that issues leaf certificates and can cross-sign its successor.
 pub struct CertificateAuthority {
     certificate: CertificateDer<'static>,
     certificate_pem: String,
-    /// Certificates of the same key by other authorities, PEM.
+    /// Cross-certificates: certificates for this CA's key that other CAs issued, in PEM.
     vouchers: String,
     leaf_validity: Duration,
     key: Zeroizing<KeyPair>,
@@ -254,25 +229,19 @@ impl fmt::Debug for CertificateAuthority {
 }
 
 impl CertificateAuthority {
-    /// Makes an authority with a new key, valid for [`AUTHORITY_VALIDITY`].
-    ///
-    /// # Errors
-    /// [`PkiError`] for a bad common name, or when the system cannot draw a key.
+    /// Creates a CA with a new key, valid for [`AUTHORITY_VALIDITY`].
     pub fn create(common_name: &str, now: SystemTime) -> Result<Self, PkiError> {
         Self::create_for(Vec::new(), common_name, now)
     }
 
-    /// Makes an authority for servers alone, as [`Self::create`] does. See [`may_sign_clients`].
-    ///
-    /// # Errors
-    /// As [`Self::create`].
+    /// Like [`Self::create`], but the CA may issue only server certificates. See [`may_sign_clients`].
     pub fn create_for_servers(common_name: &str, now: SystemTime) -> Result<Self, PkiError> {
         Self::create_for(vec![ExtendedKeyUsagePurpose::ServerAuth], common_name, now)
     }
 
     fn create_for(usages: Vec<ExtendedKeyUsagePurpose>, common_name: &str, now: SystemTime) -> Result<Self, PkiError> {
         let mut params = params(common_name, now, AUTHORITY_VALIDITY)?;
-        // The successor, and what that signs.
+        // Allow one intermediate: the cross-signed successor.
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         params.extended_key_usages = usages;
@@ -288,16 +257,17 @@ impl CertificateAuthority {
         })
     }
 
-    /// The same authority, whose certificates are valid for that long from now on.
+    /// Sets the lifetime of the certificates that this CA issues.
     #[must_use]
     pub fn lasting(self, leaf_validity: Duration) -> Self {
         Self { leaf_validity, ..self }
     }
 
-    /// Reads an authority from its certificate and key. Vouchers may follow the certificate; others are left out.
+    /// Loads a CA from its certificate and key. Cross-certificates that follow the certificate are kept; other
+    /// certificates are ignored.
     ///
     /// # Errors
-    /// [`PkiError`] when either cannot be read, the certificate may not sign, or the key is of another one.
+    /// [`PkiError`] if either cannot be parsed, the certificate is not a CA certificate, or the key does not match it.
     pub fn from_pem(certificate: &str, key: PrivateKeyPem) -> Result<Self, PkiError> {
         let der = decode_first(certificate)?;
         let key = PrivateKeyPem(types::pem::private_key(key.expose_secret().as_bytes()).map_err(PkiError::KeyPem)?);
@@ -322,16 +292,13 @@ impl CertificateAuthority {
         })
     }
 
-    /// The authority's certificate with its vouchers, and its key, PEM. Others trust the certificate; the key signs.
+    /// Returns the CA certificate followed by its cross-certificates, and the private key, in PEM.
     pub fn to_pem(&self) -> (&str, &PrivateKeyPem) {
         (&self.certificate_pem, &self.key_pem)
     }
 
-    /// Issues the certificate of a node: a client and a server of the peer port, named by its URI. `hosts` are
-    /// added for other tools; peers do not look at them.
-    ///
-    /// # Errors
-    /// [`PkiError`] for a bad host, or when the system cannot draw a key.
+    /// Issues a node certificate, identified by its URI and valid as both client and server of the peer port. `hosts`
+    /// are included for other tools; peers ignore them.
     pub fn issue_node(
         &self,
         cluster: ClusterId,
@@ -345,10 +312,8 @@ impl CertificateAuthority {
         self.issue(&format!("conclave node {node}"), names, usages, now)
     }
 
-    /// Issues the certificate of a client port, for the names that clients dial.
-    ///
-    /// # Errors
-    /// [`PkiError`] for a bad host or none, or when the system cannot draw a key.
+    /// Issues a server certificate for the client port. `hosts` are the names that clients connect to and must not be
+    /// empty.
     pub fn issue_server(&self, hosts: &[String], now: SystemTime) -> Result<Issued, PkiError> {
         if hosts.is_empty() {
             return Err(PkiError::NoHost);
@@ -356,34 +321,31 @@ impl CertificateAuthority {
         self.issue("conclave server", host_names(hosts)?, vec![ExtendedKeyUsagePurpose::ServerAuth], now)
     }
 
-    /// Issues the certificate of a client that `uri` names, such as [`ClientIdentity::root`].
-    ///
-    /// # Errors
-    /// [`PkiError`] for a URI that names no client, a bad common name, or when the system cannot draw a key.
+    /// Issues a client certificate for `uri`, such as [`ClientIdentity::root`].
     pub fn issue_client(&self, uri: &str, common_name: &str, now: SystemTime) -> Result<Issued, PkiError> {
         let identity = ClientIdentity::parse(uri).map_err(PkiError::ClientUri)?;
         let names = vec![uri_name(identity.uri())?];
         self.issue(common_name, names, vec![ExtendedKeyUsagePurpose::ClientAuth], now)
     }
 
-    /// Certifies the authority that takes this one's place, PEM. With that certificate behind it, a leaf of the next
-    /// one is good for all who trust this one.
+    /// Cross-signs the CA that replaces this one and returns the certificate in PEM. With it in the chain, the
+    /// successor's leaf certificates are valid for anyone who trusts this CA.
     ///
-    /// The certificate is valid for ten years in both directions: a clock that was wrong at the change must not void
-    /// it.
+    /// The certificate is valid for ten years before and after `now`, so that a wrong clock during the rotation cannot
+    /// invalidate it.
     ///
     /// # Errors
-    /// [`PkiError::CommonName`] when the successor has another name than a common name, which no authority of
-    /// [`Self::create`] has.
+    /// [`PkiError::CommonName`] if the successor's subject has no common name. CAs from [`Self::create`] always have
+    /// one.
     pub fn certify(&self, successor: &Self, now: SystemTime) -> Result<String, PkiError> {
         self.certify_for(Vec::new(), successor, now)
     }
 
-    /// The same authority with a voucher of `other`: all who trust the other one take its certificates of servers too,
-    /// and take no client of it.
+    /// Adds a cross-certificate from `other`. Anyone who trusts `other` then accepts this CA's server certificates, but
+    /// not its client certificates.
     ///
     /// # Errors
-    /// [`PkiError::NoVoucher`] when the other may sign no authority.
+    /// [`PkiError::NoVoucher`] if `other` may not sign intermediate CAs.
     pub fn vouched_by(self, other: &Self, now: SystemTime) -> Result<Self, PkiError> {
         if !may_sign_authorities(&other.certificate_pem)? {
             return Err(PkiError::NoVoucher);
@@ -393,14 +355,14 @@ impl CertificateAuthority {
         Ok(Self { certificate_pem, vouchers, ..self })
     }
 
-    /// Reissues this authority's self-signed certificate, with the same key, name and validity, so that it verifies
-    /// client certificates only. Returns PEM.
+    /// Reissues this CA's self-signed certificate, with the same key, name and validity, so that it verifies client
+    /// certificates only. Returns PEM.
     ///
     /// A cross-signature cannot be withdrawn, but verifiers that trust the new certificate reject every server chain
     /// through one. OpenSSL enforces the path length of a trust anchor; rustls enforces only its name constraints.
     ///
     /// # Errors
-    /// [`PkiError::CommonName`] if the subject is not that of an authority from [`Self::create`].
+    /// [`PkiError::CommonName`] if the subject is not that of a CA from [`Self::create`].
     pub fn restricted_to_clients(&self) -> Result<String, PkiError> {
         let (_, parsed) = X509Certificate::from_der(&self.certificate).map_err(|_| PkiError::Certificate)?;
         let common_name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
@@ -410,7 +372,7 @@ impl CertificateAuthority {
         (params.not_before, params.not_after) = ((*valid.start()).into(), (*valid.end()).into());
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        // Client certificates have only a URI, which these constraints leave alone.
+        // Client certificates have only a URI, which these constraints do not restrict.
         let permitted_subtrees = vec![
             GeneralSubtree::DnsName("invalid".to_owned()),
             GeneralSubtree::IpAddress(CidrSubnet::from_v4_prefix([0; 4], 32)),
@@ -463,7 +425,7 @@ fn params(common_name: &str, now: SystemTime, validity: Duration) -> Result<Cert
     }
     let mut serial = [0u8; SERIAL_BYTES];
     getrandom::fill(&mut serial).map_err(PkiError::Random)?;
-    // A serial number is positive and its encoding minimal: the first byte is neither zero nor has the sign bit.
+    // A serial number must be positive and minimally encoded, so the first byte is nonzero with the sign bit clear.
     serial[0] = serial[0] & 0x7f | 0x40;
 
     let mut params = CertificateParams::default();
@@ -650,7 +612,7 @@ mod tests {
         assert_eq!((issued.len(), certificates(certificate).unwrap().len()), (2, 2));
         assert!(is_signed_by(&issued[0], &issued[1]) && is_signed_by(&issued[1], older.to_pem().0));
 
-        // A voucher is the certificate of an authority that may sign no other one.
+        // A cross-certificate does not allow further intermediate CAs.
         let last = CertificateAuthority::from_pem(&issued[1], copy(key)).unwrap();
         assert!(matches!(authority().vouched_by(&last, now()), Err(PkiError::NoVoucher)));
     }

@@ -1,4 +1,4 @@
-//! The reason why TLS has refused the server at an address.
+//! Classifies TLS errors that mean an address belongs to the wrong server.
 
 use std::error::Error;
 use std::io;
@@ -7,10 +7,10 @@ use rustls::{CertificateError, OtherError};
 
 use crate::identity::IdentityError;
 
-/// A server that proves itself, and is not the one that was dialled.
+/// Why the server at an address is not the expected one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WrongServer {
-    /// A server whose certificate is of another authority, such as that of the other port.
+    /// Its certificate is from an unknown CA, such as the CA of the other port.
     Stranger,
     /// Another node of the cluster.
     OtherNode,
@@ -22,20 +22,20 @@ pub enum WrongServer {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("its certificate was issued by the node CA \"{issuer}\", but the cluster trusts only {trusted}")]
 pub struct UntrustedNodeCa {
-    /// The issuer that the certificate names. The peer chose it, so it is escaped and limited in length.
+    /// The issuer name in the certificate. The peer controls it, so it is escaped and truncated.
     pub(crate) issuer: String,
     pub(crate) trusted: String,
 }
 
 impl WrongServer {
-    /// Looks for it among the causes of a call that has failed.
+    /// Searches the source chain of a failed call's error.
     pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
         let mut next = Some(error);
         while let Some(error) = next {
             if let Some(rustls::Error::InvalidCertificate(refusal)) = error.downcast_ref() {
                 return Self::of_certificate(refusal);
             }
-            // An IO error is no cause of itself, but may hold one.
+            // `io::Error::source` skips the wrapped error itself, so unwrap it explicitly.
             let held = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
             next = match held {
                 Some(held) => Some(held),

@@ -1,11 +1,11 @@
-//! A value that others use while it is replaced: each use takes the one that is there.
+//! A shared value that can be replaced atomically while readers use it.
 
 use std::fmt;
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// The value in use. Clones share it.
+/// A replaceable value. Clones share it.
 pub(crate) struct Current<T>(Arc<watch::Sender<Arc<T>>>);
 
 impl<T> Clone for Current<T> {
@@ -33,12 +33,12 @@ impl<T> Current<T> {
         self.0.send_replace(value);
     }
 
-    /// Puts a value that is made of the present one in its place; no other change comes in between.
+    /// Atomically replaces the value with one derived from the current value.
     pub(crate) fn change(&self, next: impl FnOnce(&T) -> T) {
         self.0.send_modify(|value| *value = Arc::new(next(value)));
     }
 
-    /// Tells of each value that comes from now on.
+    /// Subscribes to future updates.
     pub(crate) fn changes(&self) -> watch::Receiver<Arc<T>> {
         self.0.subscribe()
     }

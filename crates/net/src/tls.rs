@@ -1,14 +1,15 @@
-//! TLS configurations of both ports and of their clients.
+//! TLS configurations for the peer port, the client port and their clients.
 //!
 //! | | peer port | client port |
 //! |---|---|---|
 //! | versions | 1.3 | 1.2, 1.3 |
-//! | client certificate | required, node CA, a node of this cluster; see `peering` for its dates | asked for; if given: client CA. One that has ended or names no client has its requests refused, see `refused` |
-//! | server certificate | node CA, exactly the node that was dialled; host names are not looked at | by host name |
-//! | resumption | none: each connection is verified | as long as the client's certificate is good, on the node that made the session |
+//! | client certificate | required: from the node CA, for a node of this cluster, and currently valid or pinned | optional: from the client CA. If it has expired or has no client identity, requests are rejected |
+//! | server certificate | from the node CA, for exactly the expected node; host names are ignored | verified by host name |
+//! | resumption | disabled, so every connection is verified | while the client certificate is valid, on the node that created the session |
 //! | ALPN | `h2` | `h2`, `http/1.1` |
 //!
-//! The port of the console is a client port that asks for no certificate: a browser would ask its user to choose one.
+//! The console port is a client port that does not request a certificate, because browsers would prompt the user to
+//! choose one.
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -41,30 +42,28 @@ pub use crate::peer_tls::{KeyDigest, PeerDialer, Pins, verify_node_signature};
 
 pub(crate) const H2: &[u8] = b"h2";
 pub(crate) const HTTP_1_1: &[u8] = b"http/1.1";
-/// HTTP/2 by another name, which only the clients of this project offer beside the usual one. A node that has left its
-/// cluster speaks it with them to say so, and lets no other client of gRPC connect.
+/// An ALPN alias for HTTP/2 that only Conclave's clients offer, in addition to `h2`. A node that has left its cluster
+/// negotiates it to report that to them, and refuses all other gRPC clients.
 pub const OWN_H2: &[u8] = b"conclave-h2";
-/// TLS sessions of clients that a node remembers.
+/// Capacity of the TLS session cache.
 const SESSIONS: usize = 256;
 
 pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
     LazyLock::new(|| Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
 
-/// A TLS configuration that could not be built.
+/// An error building a TLS configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// The text is not usable PEM.
     #[error("the {what} cannot be read: {cause}")]
     Pem {
         /// The expected content.
         what: &'static str,
-        /// The problem with the text.
         cause: PemError,
     },
-    /// A PEM block has invalid base64 padding. The decoder's error is not kept, because it quotes the input.
+    /// A PEM block has invalid base64 padding. The decoder's error is dropped because it quotes the input.
     #[error("the {0} cannot be read: it is not valid base64")]
     Base64(&'static str),
-    /// The key belongs to no certificate of the chain.
+    /// The key matches no certificate in the chain.
     #[error("the private key does not belong to the certificate")]
     KeyMismatch,
     /// The key belongs to the certificate at this position, counted from 1, rather than to the first one.
@@ -73,25 +72,25 @@ pub enum TlsError {
          followed by its CAs"
     )]
     ChainOrder(usize),
-    /// A certificate among the authorities cannot be read.
+    /// A CA certificate cannot be parsed.
     #[error("a certificate is damaged or of an unsupported type")]
     Authority(#[source] rustls::Error),
-    /// The own certificate names the wrong party.
+    /// This node's certificate has the wrong identity.
     #[error("the node's own certificate is refused")]
     OwnCertificate(#[source] IdentityError),
     /// The certificate or the key is damaged, or of an unsupported type.
     #[error("the certificate and its private key cannot be used")]
     Key(#[source] rustls::Error),
-    /// No verifier can be made of the authorities.
+    /// A verifier cannot be built from the CA certificates.
     #[error("client certificates cannot be verified")]
     Verifier(#[source] VerifierBuilderError),
-    /// The provider does not support what the configuration asks for.
+    /// The crypto provider does not support the configuration.
     #[error("the TLS configuration is refused")]
     Config(#[source] rustls::Error),
 }
 
-/// The server side of a port: its configuration, and what its clients' certificates name. Clones share the certificate,
-/// which can be replaced while the port serves.
+/// The server-side TLS configuration of a port. Clones share the certificate, which can be replaced while the port is
+/// serving.
 #[derive(Clone)]
 pub struct ServerTls {
     builder: ConfigBuilder<ServerConfig, WantsVerifier>,
@@ -102,16 +101,16 @@ pub struct ServerTls {
 enum Side {
     Peer(ClusterId, Current<Peering>),
     Client(Current<ClientPort>),
-    /// The certificate of a client port, and no authorities.
+    /// Uses the client port's certificate, without client authentication.
     Browser(Current<ClientPort>),
 }
 
-/// The certificate of a client port, and the authorities of its clients.
+/// The server certificate and client CAs of a client port.
 struct ClientPort {
     certified: Arc<CertifiedKey>,
     own: Arc<SingleCertAndKey>,
     chain: Arc<dyn ClientCertVerifier>,
-    /// The sessions that may be resumed, of all connections.
+    /// Resumable sessions, shared by all connections.
     sessions: Arc<ServerSessionMemoryCache>,
 }
 
@@ -126,7 +125,7 @@ impl ServerTls {
         Self::new(&[&version::TLS13], Side::Peer(cluster, current))
     }
 
-    /// A port for browsers, with the certificate that this client port has now and later.
+    /// Returns a configuration for browsers that shares this client port's certificate, including renewals.
     #[must_use]
     pub fn for_browsers(&self) -> Self {
         match &self.side {
@@ -135,22 +134,22 @@ impl ServerTls {
         }
     }
 
-    /// The certificate that a client port has now, in DER.
+    /// Returns the current certificate of a client port, in DER.
     pub fn certificate(&self) -> Option<Vec<u8>> {
         let (Side::Client(current) | Side::Browser(current)) = &self.side else { return None };
         current.get().certified.cert.first().map(|leaf| leaf.to_vec())
     }
 
-    /// Has new connections to a client port find the certificate and the authorities of another configuration. Sessions
-    /// that were begun before are not resumed. A peer port is renewed by its [`PeerDialer`].
+    /// Switches new connections of a client port to the certificate and CAs of `by`. Existing sessions can no longer be
+    /// resumed. A peer port is renewed through its [`PeerDialer`].
     pub fn renew(&self, by: &Self) {
         if let (Side::Client(current), Side::Client(new)) = (&self.side, &by.side) {
             current.replace(new.get());
         }
     }
 
-    /// The configuration of one connection, for an acceptor. Sessions that the connection resumes or begins end
-    /// `notice` before the client's certificate does.
+    /// Returns the configuration for accepting one connection. Sessions that it creates or resumes expire `notice`
+    /// before the client certificate does.
     pub fn of_connection(&self, notice: Duration) -> Arc<ServerConfig> {
         let end = Arc::<SessionEnd>::default();
         let config = match &self.side {
@@ -186,7 +185,7 @@ impl ServerTls {
         self.builder.clone().with_client_cert_verifier(Arc::new(verifier)).with_cert_resolver(own)
     }
 
-    /// The look at the authorities of clients that a connection to a client port begins with.
+    /// Subscribes a new connection to changes of the client CAs.
     pub(crate) fn trust(&self) -> ClientTrust {
         ClientTrust(match &self.side {
             Side::Client(current) => Some(current.changes()),
@@ -202,11 +201,11 @@ impl ServerTls {
     }
 }
 
-/// The authorities of clients, as they are when a connection begins and later.
+/// Watches the trusted client CAs during the lifetime of a connection.
 pub(crate) struct ClientTrust(Option<watch::Receiver<Arc<ClientPort>>>);
 
 impl ClientTrust {
-    /// Resolves when a client's certificate, which was good at the beginning, is of no authority any more.
+    /// Resolves when the client's certificate chain no longer leads to a trusted CA.
     pub(crate) async fn ends(mut self, chain: &[CertificateDer<'static>]) {
         let (Some(current), Some((leaf, intermediates))) = (&mut self.0, chain.split_first()) else {
             return std::future::pending().await;
@@ -229,18 +228,18 @@ impl fmt::Debug for ServerTls {
     }
 }
 
-/// The names that certificates on a port have.
+/// The kind of port, which determines the identity expected in certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Port {
     Peer(ClusterId),
     Client,
 }
 
-/// Configures the peer port of a node. All texts are PEM; `certificate` may be followed by intermediates.
+/// Configures the peer port of a node. All inputs are PEM, and `certificate` may include intermediates.
 ///
 /// # Errors
-/// [`TlsError`] when a text cannot be read, the key is of another certificate, or the own certificate is not that
-/// of a node of `cluster`.
+/// [`TlsError`] if an input cannot be parsed, the key does not match the certificate, or the certificate does not
+/// belong to a node of `cluster`.
 pub fn peer_server_config(
     node_ca: &str,
     certificate: &str,
@@ -250,13 +249,13 @@ pub fn peer_server_config(
     PeerDialer::new(node_ca, certificate, key, cluster)?.server()
 }
 
-/// Configures the client port of a node. All texts are PEM; `certificate` may be followed by intermediates.
+/// Configures the client port of a node. All inputs are PEM, and `certificate` may include intermediates.
 ///
-/// A client certificate that is given must be good: with a bad one the connection or its requests are refused, not
-/// served as anonymous. A resumed session keeps the certificate of its first handshake, and ends with it.
+/// If a client presents an invalid certificate, its connection or requests are rejected, never served as anonymous. A
+/// resumed session keeps the certificate of its first handshake and expires with it.
 ///
 /// # Errors
-/// [`TlsError`] when a text cannot be read or the key is of another certificate.
+/// [`TlsError`] if an input cannot be parsed or the key does not match the certificate.
 pub fn client_port_server_config(
     client_ca: &str,
     certificate: &str,
@@ -269,11 +268,11 @@ pub fn client_port_server_config(
     ServerTls::new(&[&version::TLS13, &version::TLS12], Side::Client(Current::new(port)))
 }
 
-/// Configures a client of the client port, which checks the server's name by the usual rules. ALPN is `h2` and
-/// [`OWN_H2`]; clear or replace it for other protocols. All texts are PEM.
+/// Configures a client of the client port, with standard host name verification. ALPN offers `h2` and [`OWN_H2`]; clear
+/// or replace it for other protocols. All inputs are PEM.
 ///
 /// # Errors
-/// [`TlsError`] when a text cannot be read or the key is of another certificate.
+/// [`TlsError`] if an input cannot be parsed or the key does not match the certificate.
 pub fn client_config(server_ca: &str, own: Option<(&str, &PrivateKeyPem)>) -> Result<Arc<ClientConfig>, TlsError> {
     let builder = ClientConfig::builder_with_provider(PROVIDER.clone())
         .with_protocol_versions(&[&version::TLS13, &version::TLS12])
@@ -290,7 +289,7 @@ pub fn client_config(server_ca: &str, own: Option<(&str, &PrivateKeyPem)>) -> Re
     Ok(Arc::new(config))
 }
 
-/// The same without a certificate of its own, for servers of these authorities or with these thumbprints.
+/// Configures a client without a certificate that trusts the given CAs and thumbprints.
 pub(crate) fn client_config_of(
     authorities: RootCertStore,
     thumbprints: Vec<Arc<str>>,
@@ -373,17 +372,17 @@ pub(crate) fn refused(error: IdentityError) -> rustls::Error {
     rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(error))))
 }
 
-/// Verifies the chain as usual, and then that the certificate names a party that the port is for.
+/// Verifies the certificate chain, then that the identity in the certificate suits the port.
 #[derive(Debug)]
 struct NamedClient {
     chain: Arc<dyn ClientCertVerifier>,
     of: Caller,
 }
 
-/// The party that a port is for.
+/// The kind of caller that a port accepts.
 enum Caller {
     Node(ClusterId, Arc<Peering>),
-    /// The end of the session goes there.
+    /// Holds the slot in which the verifier records the session's expiry.
     Client(Arc<SessionEnd>),
 }
 
@@ -404,7 +403,7 @@ impl ClientCertVerifier for NamedClient {
             Caller::Node(cluster, peering) => peering.verify_caller(*cluster, end_entity, intermediates, now),
             Caller::Client(end) => {
                 let verify = |at| self.chain.verify_client_cert(end_entity, intermediates, at);
-                // The holder of a certificate that has ended is told so in answer to a request.
+                // Complete the handshake for an expired certificate, so that a response can explain the rejection.
                 let verified = verify(now).or_else(|error| verify(nearest_valid(end_entity, now).ok_or(error)?))?;
                 if client_of(end_entity, SystemTime::now()).is_ok() {
                     end.set(end_entity);

@@ -1,5 +1,5 @@
-//! Both ports over real sockets and real TLS: the clients that are served or refused, and the cost of each wait.
-#![allow(clippy::unwrap_used)] // A test that cannot go on fails.
+//! Tests both ports over real sockets and TLS: which clients are accepted, and that every wait has a timeout.
+#![allow(clippy::unwrap_used)] // Panicking is how a test fails.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,15 +32,15 @@ use types::{ClusterId, NodeId};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
-/// Time that a test waits for an event that must come.
+/// Timeout for an event that must happen.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// More than the buffers of a connection take.
+/// Larger than a connection's buffers.
 const LARGE_BYTES: usize = 32 << 20;
 
 type Anyhow = Box<dyn std::error::Error + Send + Sync>;
 
-/// The two authorities of a cluster.
+/// The two CAs of a cluster.
 struct Pki {
     nodes: CertificateAuthority,
     clients: CertificateAuthority,
@@ -75,7 +75,7 @@ impl Pki {
 }
 
 fn authority(name: &str) -> CertificateAuthority {
-    // Old enough to have signed certificates that are expired today.
+    // Old enough to have issued certificates that have since expired.
     CertificateAuthority::create(name, SystemTime::now() - 3 * YEAR).unwrap()
 }
 
@@ -83,12 +83,12 @@ fn hosts() -> [String; 2] {
     ["localhost".to_owned(), "127.0.0.1".to_owned()]
 }
 
-/// Dials `ca`'s servers by host name, with or without a certificate.
+/// Returns a client configuration that trusts `ca` and verifies host names, with an optional client certificate.
 fn dial(ca: &CertificateAuthority, own: Option<&Issued>) -> Arc<ClientConfig> {
     tls::client_config(ca.to_pem().0, own.map(|own| (own.certificate.as_str(), &own.key))).unwrap()
 }
 
-/// A listener and what its handlers wait for.
+/// A listener and the signals that its handlers wait for.
 struct Server {
     address: SocketAddr,
     handle: ServeHandle,
@@ -128,7 +128,7 @@ async fn start(tls: ServerTls, limits: ListenerLimits) -> Server {
     Server { address, handle, shutdown, retired, entered, release }
 }
 
-/// Names the party in the connection's certificate.
+/// Responds with the identity in the connection's certificate.
 async fn who(Extension(info): Extension<ConnectionInfo>) -> String {
     assert!(info.peer_addr.ip().is_loopback());
     let names = (info.peer_identity, info.client_identity);
@@ -189,7 +189,7 @@ async fn call_peer(server: &Server, dialer: &PeerDialer, expected: u64) -> Resul
     call(connect::peer_channel(&server.address.to_string(), config, Arc::new(())).unwrap()).await
 }
 
-/// The chain of causes, as a person would read it.
+/// Formats an error with its source chain.
 fn causes(error: &Anyhow) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -200,7 +200,7 @@ fn causes(error: &Anyhow) -> String {
     text
 }
 
-/// Waits until `holds`, letting the server's tasks run.
+/// Waits until `holds` returns true, yielding to the server's tasks.
 async fn eventually(holds: impl Fn() -> bool) {
     let wait = async {
         while !holds() {
@@ -280,7 +280,7 @@ async fn a_certificate_counts_between_nodes_after_its_end_if_its_key_is_pinned()
     one.trust(ca, pins.clone()).unwrap();
     assert!(call_peer(&server, &two, 1).await.unwrap().starts_with("node 2 of "));
     call_peer(&server, &thief, 1).await.expect_err("another key");
-    // A pin stands in for the dates, and for nothing else.
+    // A pin overrides only the validity period.
     two.trust(Pki::new().nodes.to_pem().0, pins).unwrap();
     call_peer(&server, &two, 1).await.expect_err("another authority");
 }
@@ -301,7 +301,7 @@ async fn nodes_go_on_with_new_certificates_of_a_new_authority() {
         let other = new.node(3);
         assert!(node.renew(&other.certificate, &other.key).is_err(), "another node");
     }
-    // The open connection stays, and a new one is made with what there is now.
+    // The open connection survives, and a new one uses the current certificates.
     call(before).await.unwrap();
     call(channel()).await.unwrap();
     call_peer(&server, &old.dialer(&old.node(2)), 1).await.unwrap_err();
@@ -350,7 +350,7 @@ async fn the_peer_port_serves_nobody_but_nodes_of_its_cluster() {
         call(channel.unwrap()).await.expect_err(what);
         eventually(|| stats.failed_handshakes() >= count).await;
     }
-    // The same dialler with a node's certificate is served: it is the certificate that was refused.
+    // The same client succeeds with a node certificate, so the certificate caused the rejection.
     let channel = connect::client_channel(&server.address.to_string(), dial(nodes, Some(&pki.node(2)))).unwrap();
     assert_eq!(call(channel).await.unwrap(), "node 2 of 07070707-0707-0707-0707-070707070707");
 }
@@ -437,7 +437,7 @@ async fn a_client_whose_certificate_cannot_be_used_is_told_why_and_has_to_connec
         assert_eq!(response.status(), StatusCode::UNAUTHORIZED);
         let text = response.into_body().collect().await.unwrap().to_bytes();
         assert!(str::from_utf8(&text).unwrap().contains(why), "{text:?}");
-        // The client may have another certificate by now.
+        // The connection closes so that the client can present a renewed certificate.
         eventually(|| sender.is_closed()).await;
 
         let channel = connect::client_channel(&format!("localhost:{}", server.address.port()), config).unwrap();
@@ -500,7 +500,7 @@ async fn peers_are_verified_on_each_connection() {
         for _ in 0..2 {
             let stream = tls_stream_with(server.address, config, Vec::new()).await.unwrap();
             kind = stream.get_ref().1.handshake_kind();
-            // The answer comes after the session tickets, if there are any.
+            // Any session tickets arrive before the response.
             let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.unwrap();
             tokio::spawn(connection);
             ask(&mut sender, "/who").await.unwrap();
@@ -512,7 +512,7 @@ async fn peers_are_verified_on_each_connection() {
     let kind = second_handshake(&client_port, &dial(&pki.clients, Some(&pki.client()))).await;
     assert_eq!(kind, rustls::HandshakeKind::Resumed);
 
-    // Also for a dialler that would resume.
+    // Even if the client attempts resumption.
     let peer_port = start(pki.peer_port(1), ListenerLimits::peer()).await;
     let kind = second_handshake(&peer_port, &dial(&pki.nodes, Some(&pki.node(2)))).await;
     assert_ne!(kind, rustls::HandshakeKind::Resumed);
@@ -537,7 +537,7 @@ async fn connections_above_the_bound_are_dropped_until_one_ends() {
 
     for _ in 0..50 {
         let mut socket = TcpStream::connect(server.address).await.unwrap();
-        // Closed or reset, but not served and not kept.
+        // The connection is closed or reset, not served or held open.
         let read = timeout(PATIENCE, socket.read(&mut [0; 1])).await.expect("it was kept open");
         assert!(matches!(read, Ok(0) | Err(_)));
     }
@@ -573,7 +573,7 @@ async fn idle_connections_of_one_source_leave_the_port_open() {
 async fn a_client_that_says_nothing_or_half_of_it_is_cut_off() {
     let pki = Pki::new();
     let brief = Duration::from_millis(150);
-    // Far from each other, so that a slow machine does not mix them up.
+    // Far apart, so that a slow machine does not confuse the two timeouts.
     let idle_timeout = 8 * brief;
     let limits =
         ListenerLimits { header_timeout: brief, idle_timeout, drain_timeout: brief, ..ListenerLimits::client() };
@@ -593,7 +593,7 @@ async fn a_client_that_says_nothing_or_half_of_it_is_cut_off() {
         eventually(|| stats.connections() == 0).await;
     }
 
-    // Between two requests a connection is kept for longer, and not for ever. A slow client has time for the first one.
+    // The idle timeout between requests is longer, but finite. Allow a slow machine time for the first request.
     let limits =
         ListenerLimits { header_timeout: 10 * brief, idle_timeout, drain_timeout: brief, ..ListenerLimits::client() };
     let server = start(pki.client_port(), limits).await;
@@ -601,7 +601,7 @@ async fn a_client_that_says_nothing_or_half_of_it_is_cut_off() {
     let asked = Instant::now();
     stream.write_all(b"GET /who HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
     let mut said = Vec::new();
-    // hyper does not say goodbye on TLS when it gives up on a client, which rustls reports as an error.
+    // hyper sends no TLS close_notify when it times out a client, which rustls reports as an error.
     let _ = timeout(PATIENCE, stream.read_to_end(&mut said)).await.expect("it was kept open");
     assert!(String::from_utf8_lossy(&said).ends_with("nobody"));
     assert!(asked.elapsed() >= idle_timeout, "closed after {:?}", asked.elapsed());
@@ -613,7 +613,7 @@ async fn a_client_that_does_not_take_its_answer_is_cut_off_and_others_have_room_
     let limits = ListenerLimits {
         unsent_bytes: LARGE_BYTES + (1 << 20),
         source_share_percent: 100,
-        // The others ask within this time.
+        // The other clients send their requests within this time.
         send_timeout: Duration::from_secs(3),
         ..ListenerLimits::client()
     };
@@ -621,7 +621,7 @@ async fn a_client_that_does_not_take_its_answer_is_cut_off_and_others_have_room_
     let config = dial(&pki.clients, None);
     let mut unread = tls_stream(server.address, &config).await.unwrap();
     unread.write_all(b"GET /large HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
-    // There is room for one such answer. Others get none while it waits, and small ones still.
+    // The budget fits one large response. While it is unread, other large responses fail and small ones succeed.
     let mut first = [0; 1];
     unread.read_exact(&mut first).await.unwrap();
     assert_eq!(ask_once(server.address, &config).await.unwrap(), "nobody");
@@ -662,7 +662,7 @@ async fn headers_above_the_bound_are_refused() {
     assert!(served.map_or(true, |response| response.status() == StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE));
 }
 
-/// A client that sends all of its request before it reads anything, as many do, and the answer that it gets.
+/// Sends a whole request before reading anything, as many clients do, and returns the response.
 async fn send_whole(server: SocketAddr, config: &ClientConfig, head: &str, rest: usize) -> String {
     let socket = TcpStream::connect(server).await.unwrap();
     let name = ServerName::try_from("localhost").unwrap();
@@ -685,7 +685,7 @@ async fn a_request_that_is_far_too_large_is_answered_all_the_same() {
     let headers = "POST /who HTTP/1.1\r\nhost: localhost\r\nx-long: ";
     let answer = send_whole(server.address, &config, headers, LARGE_BYTES).await;
     assert!(answer.starts_with("HTTP/1.1 431 "), "{answer}");
-    // Nobody reads this body, and nobody waits for its end.
+    // The server neither reads this body nor waits for it to finish.
     let body = format!("GET /who HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", 2 * LARGE_BYTES);
     let answer = send_whole(server.address, &config, &body, LARGE_BYTES).await;
     assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
@@ -736,7 +736,7 @@ async fn a_retired_node_loses_its_clients_of_grpc_and_tells_others_why() {
     timeout(PATIENCE, leave).await.expect("the connection stays open");
     let refused = call(others).await.unwrap_err();
     assert!(causes(&refused).contains("NoApplicationProtocol"), "{}", causes(&refused));
-    // The first call may still meet the end of the old connection.
+    // The first call may race with the old connection closing.
     let _ended = call(own.clone()).await;
     for _ in 0..2 {
         assert_eq!(call(own.clone()).await.unwrap(), "nobody");
@@ -756,7 +756,7 @@ async fn a_shutdown_lets_requests_under_way_finish() {
     let request = tokio::spawn(async move { ask(&mut sender, "/wait").await });
     timeout(PATIENCE, server.entered.notified()).await.unwrap();
     server.shutdown.cancel();
-    // The idle connection is closed and the socket with it, while the request is still under way.
+    // The idle connection and the listening socket close while the request is still in flight.
     eventually(|| server.handle.stats().connections() == 1).await;
     assert!(TcpStream::connect(server.address).await.is_err());
     server.release.notify_one();
@@ -791,7 +791,7 @@ async fn a_channel_finds_a_server_that_starts_later() {
 
     let bound = async {
         loop {
-            // Another test may have the port for a while.
+            // Another test may hold the port temporarily.
             match TcpListener::bind(address).await {
                 Ok(listener) => return listener,
                 Err(_) => tokio::task::yield_now().await,
@@ -810,7 +810,7 @@ async fn a_channel_finds_a_server_that_starts_later() {
     timeout(PATIENCE, found).await.unwrap();
 }
 
-/// A link to `target` that goes dead, without closing, when it is told to.
+/// Starts a proxy to `target` that stops forwarding, without closing the connection, when `cut` is notified.
 async fn link(target: SocketAddr, cut: Arc<Notify>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -843,7 +843,7 @@ async fn a_call_on_a_cut_link_fails_within_the_keep_alive() {
     answer.unwrap().unwrap_err();
 }
 
-/// Sends the connection's binding, and lets the caller in that has it too.
+/// Sends the channel binding and accepts a peer that has the same one.
 struct Bound {
     lasts: AtomicBool,
 }
@@ -863,7 +863,7 @@ impl ServingExchange for Bound {
     }
 }
 
-/// Says what it is told to, or else the binding.
+/// Sends the given message, or else the channel binding.
 struct Says(Option<Vec<u8>>, Arc<Mutex<Vec<u8>>>);
 
 impl CallingExchange for Says {
@@ -899,13 +899,13 @@ async fn a_connection_between_peers_begins_with_an_exchange_that_is_good_there_o
     for refused in [of_another, Vec::new(), vec![0; EXCHANGE_MESSAGE_BYTES + 1]] {
         call(channel(Some(refused))).await.unwrap_err();
     }
-    // One that says nothing, and one that speaks HTTP/2 at once.
+    // One client sends nothing, and another starts HTTP/2 immediately.
     let silent = tls_stream_with(address.parse().unwrap(), &config, vec![b"h2".to_vec()]).await.unwrap();
     call(connect::client_channel(&address, config.clone()).unwrap()).await.unwrap_err();
     eventually(|| server.stats().connections() == 1).await;
     drop(silent);
 
-    // The proof counts no more: the connection ends.
+    // The connection closes once its proof is no longer accepted.
     exchange.lasts.store(false, Ordering::Relaxed);
     eventually(|| server.stats().connections() == 0).await;
 }

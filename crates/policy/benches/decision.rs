@@ -1,4 +1,4 @@
-//! The cost of one decision with 200 statements attached: `cargo bench -p policy`.
+//! Benchmarks one authorization decision over 200 statements. Run with `cargo bench -p policy`.
 
 #![allow(missing_docs, reason = "criterion's macros make public functions")]
 
@@ -8,12 +8,12 @@ use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use policy::{Context, Kind, Layers, Named, Policy, ResourceLayer, Rule, Subject, SubjectKind, evaluate};
 
 const STATEMENTS: usize = 200;
-/// As many as may be attached to a user.
+/// The maximum number of policies that can be attached to a user.
 const POLICIES: usize = 10;
 const ACTION: &str = "secretsmanager:GetSecretValue";
 const RESOURCE: &str = "arn:aws:secretsmanager:eu-west-1:111122223333:secret:team196/db-AbCdEf";
 
-/// 200 statements in ten policies, made by their numbers.
+/// Builds ten policies with 200 statements in total, each generated from its index.
 fn policies(statement: impl Fn(usize) -> String) -> Vec<Policy> {
     let numbers: Vec<usize> = (0..STATEMENTS).collect();
     numbers
@@ -26,7 +26,7 @@ fn policies(statement: impl Fn(usize) -> String) -> Vec<Policy> {
         .collect()
 }
 
-/// Of many actions, as policies of real users are: one statement in four is about the one that is asked.
+/// A realistic mix of actions: one statement in four matches the requested action.
 fn mixed(number: usize) -> String {
     let actions = [
         r#""secretsmanager:GetSecretValue""#,
@@ -47,14 +47,14 @@ const CONDITIONS: [&str; 4] = [
     r#","Condition":{"Bool":{"aws:SecureTransport":"true"}}"#,
 ];
 
-/// All about the action, each about another resource.
+/// Every statement matches the action, but each has a different resource.
 fn same_action(number: usize) -> String {
     format!(
         r#"{{"Effect":"Allow","Action":"secretsmanager:Get*","Resource":"arn:aws:secretsmanager:*:111122223333:secret:team{number}/*-??????"}}"#
     )
 }
 
-/// All about the action and the resource, so that every condition is asked.
+/// Every statement matches the action and the resource, so all conditions are evaluated.
 fn all_conditions(number: usize) -> String {
     let condition = CONDITIONS[1 + number % 3];
     format!(

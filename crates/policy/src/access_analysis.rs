@@ -1,7 +1,7 @@
-//! The conditions on which a subject is allowed an action, before any request is made.
+//! Static access analysis: the conditions under which a subject may perform an action, without a concrete request.
 //!
-//! A condition is open if its key depends on the request, as those of MFA and of the address do. The answer is that of
-//! the best request: an Allow with open conditions counts, and a Deny with open conditions does not.
+//! A condition is *open* if its key depends on the request, as the MFA and source IP keys do. The analysis assumes the
+//! most favourable request: an Allow with open conditions applies, and a Deny with open conditions does not.
 
 use crate::compiled::{Request, Strength};
 use crate::context::{Context, Found};
@@ -12,29 +12,30 @@ use crate::explain::{Matched, listed};
 use crate::layers::{Layers, Named};
 use crate::subject::Subject;
 
-/// Layers in which one Allow is as good as another.
+/// Groups of layers within which any one Allow is sufficient.
 const ALTERNATIVES: [&[Layer]; 4] =
     [&[Layer::Identity, Layer::Resource], &[Layer::Boundary], &[Layer::Session], &[Layer::Guardrail]];
 
-/// The access of a subject for which some request is allowed.
+/// Describes a subject's access when at least one request would be allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access<'a> {
-    /// The statement that allows it; `None` for the root of the account.
+    /// The statement that allows access, or `None` for the account root.
     pub by: Option<Matched<'a>>,
-    /// Conditions that a request must all meet, in words. Empty if every request is allowed.
+    /// Human-readable conditions that a request must all meet. Empty if every request is allowed.
     pub conditions: Vec<String>,
 }
 
-/// A statement that applies to some request.
+/// A statement that applies to at least one possible request.
 struct Candidate<'a> {
     matched: Matched<'a>,
     strength: Strength,
     open: Vec<String>,
 }
 
-/// Tells on which conditions `subject` may do `action`; `None` if it never may.
+/// Returns the conditions under which `subject` may perform `action`, or `None` if it never may.
 ///
-/// `context` has the keys that all requests share. `is_open` says whether a request can have a key that it lacks.
+/// `context` holds the keys common to all requests. `is_open` returns whether a request could supply a key that
+/// `context` lacks.
 pub fn access<'a>(
     subject: &Subject<'_>,
     (action, resource): (&str, Option<&str>),
@@ -54,7 +55,7 @@ pub fn access<'a>(
     let (denies, mut allows): (Vec<_>, Vec<_>) = policies
         .flat_map(|(layer, named)| candidates(&request, layer, named, is_open))
         .partition(|candidate| candidate.matched.effect == Effect::Deny);
-    // A Deny that holds whenever an Allow does leaves nothing of that Allow.
+    // Discard an Allow if some Deny applies whenever the Allow does.
     allows.retain(|allow| !denies.iter().any(|deny| deny.open.iter().all(|open| allow.open.contains(open))));
     let is_allowed = |verdicts: &Verdicts<'a>| conclude(&request, layers, verdicts).is_allowed();
     if denies.iter().any(|deny| deny.open.is_empty()) || !is_allowed(&verdicts_of(&allows)) {
@@ -68,7 +69,7 @@ pub fn access<'a>(
         allows = others;
         let without = verdicts_of(&allows);
         if !is_allowed(&without) {
-            // Across accounts no Allow is enough alone.
+            // In cross-account access, no single Allow is sufficient.
             let (enough, others): (Vec<_>, Vec<_>) =
                 open.into_iter().partition(|allow| is_allowed(&with(without, allow)));
             let (needed, joint) = if enough.is_empty() { (others, " and ") } else { (enough, ", or ") };
@@ -85,7 +86,7 @@ pub fn access<'a>(
     Some(Access { by: allows.into_iter().map(|allow| allow.matched).find(decides), conditions })
 }
 
-/// The statements of a policy that apply if their open conditions hold.
+/// Returns the statements of a policy that apply if their open conditions hold.
 fn candidates<'a>(
     request: &Request<'_>,
     layer: Layer,
@@ -120,7 +121,7 @@ fn verdicts_of<'a>(allows: &[Candidate<'a>]) -> Verdicts<'a> {
     allows.iter().fold(Verdicts::default(), with)
 }
 
-/// The verdicts after one more Allow.
+/// Returns `verdicts` with one more Allow added.
 fn with<'a>(mut verdicts: Verdicts<'a>, allow: &Candidate<'a>) -> Verdicts<'a> {
     let cause = allow.matched.statement;
     let verdict = match allow.matched.layer {

@@ -1,11 +1,11 @@
-//! ARNs and patterns of them: six parts, each of which matches alone.
+//! ARNs and ARN patterns. An ARN has six parts, and each is matched separately.
 
 use crate::template::{Substitutes, Template, Token, fits, fits_literally, looks_per_byte};
 
-/// The parts of an ARN: `arn`, partition, service, region, account, and all the rest.
+/// The number of parts in an ARN: `arn`, partition, service, region, account and resource.
 const PARTS: usize = 6;
 
-/// An ARN, divided.
+/// An ARN split into its parts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arn<'a> {
     text: &'a str,
@@ -13,7 +13,7 @@ pub(crate) struct Arn<'a> {
 }
 
 impl<'a> Arn<'a> {
-    /// Divides a text; `None` when it is no ARN.
+    /// Splits `text`, or returns `None` if it is not an ARN.
     pub(crate) fn parse(text: &'a str) -> Option<Self> {
         let mut rest = text.splitn(PARTS, ':');
         let mut parts = [""; PARTS];
@@ -24,52 +24,50 @@ impl<'a> Arn<'a> {
         (first == "arn").then_some(Self { text, parts })
     }
 
-    /// All of it.
     pub(crate) const fn text(&self) -> &'a str {
         self.text
     }
 
-    /// The service, `secretsmanager`.
     pub(crate) const fn service(&self) -> &'a str {
         let [_, _, service, ..] = self.parts;
         service
     }
 
-    /// The account, or nothing.
+    /// Returns the account ID, which may be empty.
     pub(crate) const fn account(&self) -> &'a str {
         let [.., account, _] = self.parts;
         account
     }
 
-    /// The last part: everything after the account.
+    /// Returns the resource part: everything after the account.
     pub(crate) const fn rest(&self) -> &'a str {
         let [.., rest] = self.parts;
         rest
     }
 }
 
-/// A pattern of an ARN. A star does not cross into the next part; in the last part, colons are characters like others.
+/// An ARN pattern. `*` does not match across parts. In the last part, colons are ordinary characters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ArnTemplate {
     template: Template,
     form: Form,
-    /// A variable stands before the last part.
+    /// Whether a variable appears before the last part.
     borders_may_move: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
-    /// `*`: every ARN.
+    /// `*`, which matches every ARN.
     Every,
-    /// The first five parts are a text, which ends with a colon; then the last one.
+    /// A literal prefix that covers the first five parts and ends with a colon, then a pattern for the last part.
     Beginning(Box<str>, Box<[Token]>),
-    /// Some of the first parts have wildcards or variables.
+    /// At least one of the first five parts has a wildcard or variable.
     Parts(Box<[Part; PARTS]>),
-    /// Only the variables decide which parts there are.
+    /// The part boundaries are known only after variables are substituted.
     Open,
 }
 
-/// One part; most are plain.
+/// One part of a pattern. Most are literal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     Every,
@@ -128,7 +126,8 @@ impl ArnTemplate {
         &self.template
     }
 
-    /// The number of further looks at each byte of an ARN. A part is held against its own part only.
+    /// Returns the worst-case number of extra comparisons per byte of an ARN. Each part is compared only with the
+    /// corresponding part.
     pub(crate) fn looks_per_byte(&self) -> u64 {
         match &self.form {
             Form::Every => 0,
@@ -138,12 +137,12 @@ impl ArnTemplate {
         }
     }
 
-    /// Returns whether the pattern is `*`, which also matches a text that is no ARN.
+    /// Returns whether the pattern is `*`, which also matches strings that are not ARNs.
     pub(crate) fn is_star(&self) -> bool {
         self.form == Form::Every
     }
 
-    /// The beginning of the last part of every ARN that matches, if there are no variables.
+    /// Returns the literal prefix of the last part of every matching ARN. Valid only if the pattern has no variables.
     pub(crate) fn beginning_of_the_last_part(&self) -> &str {
         let first = match &self.form {
             Form::Every | Form::Open => None,
@@ -160,7 +159,6 @@ impl ArnTemplate {
         }
     }
 
-    /// Returns whether a variable stands before the last part.
     pub(crate) const fn has_variables_before_the_last_part(&self) -> bool {
         self.borders_may_move
     }
@@ -171,7 +169,7 @@ impl ArnTemplate {
             Form::Beginning(beginning, last) => {
                 arn.text.strip_prefix(beginning.as_ref()).is_some_and(|rest| fits(last, substitutes, rest))
             }
-            // A variable whose text has colons may have moved the borders of the parts.
+            // A variable whose value contains colons may shift the part boundaries.
             Form::Parts(_) | Form::Open if self.borders_may_move && substitutes.have_a_colon() => {
                 let tokens: Vec<_> =
                     self.template.tokens().iter().map(|token| token.substituted(substitutes)).collect();
@@ -180,7 +178,7 @@ impl ArnTemplate {
                 parts.is_some_and(|parts| parts.iter().zip(&arn.parts).all(fit))
             }
             Form::Parts(parts) => parts.iter().zip(&arn.parts).all(|(part, text)| part.matches(substitutes, text)),
-            // The pattern has fewer than six parts, and no variable brings more.
+            // The pattern has fewer than six parts, and no variable adds more.
             Form::Open => false,
         }
     }
@@ -204,7 +202,7 @@ fn form_of(template: &Template) -> Form {
     Form::Beginning(beginning.into(), last.as_slice().into())
 }
 
-/// Divides tokens at the first five colons of their texts; `None` when there are fewer.
+/// Splits tokens at the first five colons in their text. Returns `None` if there are fewer.
 fn divided(tokens: &[Token]) -> Option<[Vec<Token>; PARTS]> {
     let mut parts: Vec<Vec<Token>> = vec![Vec::new()];
     for token in tokens {
@@ -224,7 +222,7 @@ fn divided(tokens: &[Token]) -> Option<[Vec<Token>; PARTS]> {
     parts.try_into().ok()
 }
 
-/// Adds a text to the one before it, if there is one.
+/// Appends `text`, merging it with a preceding text token.
 fn push_text(part: &mut Vec<Token>, text: &str) {
     match part.last_mut() {
         _ if text.is_empty() => {}

@@ -1,9 +1,8 @@
-//! The compiled form of a policy, against which requests are held.
+//! The compiled form of a policy, against which requests are evaluated.
 //!
-//! A policy is compiled when it is read, so a decision only compares and allocates nothing: actions are in lower case,
-//! ARNs are divided into their parts, and the values of conditions are parsed. Each statement has a hint beside it that
-//! tells most requests apart without a look at the statement (`compiled/hint.rs`). A decision takes some 2 us with 200
-//! statements attached.
+//! A policy is compiled when it is parsed, so evaluation only compares and does not allocate: actions are lowercased,
+//! ARNs are split and condition values are parsed. Each statement has a [`Hint`] that rules out most requests without
+//! reading the statement. A decision over 200 statements takes about 2 µs.
 
 mod action;
 mod budget;
@@ -26,28 +25,27 @@ use crate::document::{Effect, Statement, Version};
 use crate::subject::Subject;
 use crate::template::Template;
 
-/// The statements of a policy, compiled, in their order.
+/// A policy's compiled statements, in document order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Compiled {
     statements: Box<[CompiledStatement]>,
-    /// One for each statement.
+    /// One per statement.
     hints: Box<[Hint]>,
-    /// True if any of the statements asks for a condition key.
+    /// Whether any statement references a condition key.
     asks_context: bool,
 }
 
-/// One statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CompiledStatement {
     pub(crate) effect: Effect,
     pub(crate) principals: Option<CompiledPrincipals>,
     pub(crate) actions: ActionSet,
-    /// `None` in the policy of a role, which is about the role.
+    /// `None` in a trust policy, whose resource is implicitly the role.
     pub(crate) resources: Option<ResourceSet>,
     pub(crate) conditions: Box<[CompiledCondition]>,
 }
 
-/// One request, prepared once for all statements.
+/// A request, prepared once for evaluation against all statements.
 #[derive(Debug)]
 pub(crate) struct Request<'a> {
     pub(crate) subject: &'a Subject<'a>,
@@ -62,7 +60,7 @@ impl Compiled {
     /// Compiles statements.
     ///
     /// # Errors
-    /// What is wrong with a variable or a value, and in which statement.
+    /// Returns the statement's index and a message if a variable or value is invalid.
     pub(crate) fn new(statements: &[Statement], version: Version) -> Result<Self, (usize, String)> {
         let compile = |(number, statement)| CompiledStatement::new(statement, version).map_err(|what| (number, what));
         let statements = statements.iter().enumerate().map(compile).collect::<Result<Box<[_]>, _>>()?;
@@ -71,7 +69,7 @@ impl Compiled {
         Ok(Self { statements, hints, asks_context })
     }
 
-    /// The statements that may be about a request, with their numbers.
+    /// Returns the statements that may apply to a request, with their indexes.
     pub(crate) fn candidates(&self, request: &Traits) -> impl Iterator<Item = (usize, &CompiledStatement)> {
         let hinted = self.hints.iter().enumerate().filter(|(_, hint)| hint.lets_through(request));
         hinted.filter_map(|(number, _)| Some((number, self.statements.get(number)?)))
@@ -91,7 +89,7 @@ impl Compiled {
 }
 
 impl Request<'_> {
-    /// The traits by which hints tell the request apart.
+    /// Returns the summary of the request that hints are checked against.
     pub(crate) fn traits(&self) -> Traits {
         Traits::of(self)
     }
@@ -109,13 +107,13 @@ impl CompiledStatement {
         })
     }
 
-    /// The answer where something is ambiguous: an Allow does not apply, and a Deny does.
+    /// Returns the result of a match that cannot be decided. It fails closed: an Allow does not apply, and a Deny does.
     pub(crate) fn in_doubt(&self) -> bool {
         self.effect == Effect::Deny
     }
 
-    /// The closeness with which the statement names the caller; `None` if it does not concern the caller. A statement
-    /// without principals, which only policies of subjects may have, denies to everybody and allows to nobody.
+    /// Returns how specifically the statement names the caller, or `None` if it does not apply to the caller. A
+    /// statement without principals, which is valid only in identity policies, denies everyone and allows no one.
     pub(crate) fn names(&self, request: &Request<'_>) -> Option<Strength> {
         match &self.principals {
             Some(principals) => principals.strength(request.subject, self.effect, request.has_boundary),
@@ -123,27 +121,27 @@ impl CompiledStatement {
         }
     }
 
-    /// Returns whether the statement counts in a policy of a subject. Such policies name no principals; a statement
-    /// that does concerns nobody, unless it denies.
+    /// Returns whether the statement counts in an identity policy. Such policies have no principals, so a statement
+    /// that has some is ignored unless it is a Deny.
     pub(crate) fn is_of_a_subject(&self) -> bool {
         self.principals.is_none() || self.effect == Effect::Deny
     }
 
-    /// Returns whether the statement concerns the request, whoever the caller is.
+    /// Returns whether the statement's actions, resources and conditions match the request. Principals are not checked.
     pub(crate) fn concerns(&self, request: &Request<'_>) -> bool {
         self.has_action(request) && self.is_on(request) && self.conditions_hold(request)
     }
 
     fn has_action(&self, request: &Request<'_>) -> bool {
         let steps = self.actions.steps(&request.action);
-        // Most statements have no patterns that cost anything.
+        // Most statements have no patterns that consume the budget.
         if steps > 0 && !request.effort.has(steps) {
             return self.in_doubt();
         }
         self.actions.has(&request.action)
     }
 
-    /// The condition keys that it asks for, some more than once.
+    /// Returns the condition keys that the statement references, possibly with duplicates.
     pub(crate) fn context_keys(&self) -> impl Iterator<Item = &str> {
         let resources = self.resources.iter().flat_map(ResourceSet::patterns);
         let conditions = self.conditions.iter().flat_map(|condition| {
@@ -154,7 +152,6 @@ impl CompiledStatement {
         variables.map(|variable| variable.key.text()).chain(conditions)
     }
 
-    /// Returns whether the statement concerns the resource.
     pub(crate) fn is_on(&self, request: &Request<'_>) -> bool {
         let resources = self.resources.as_ref();
         resources.is_none_or(|set| set.has(request, self.in_doubt()))

@@ -1,4 +1,4 @@
-//! Conditions: an operator, a key, and the values that it is compared with.
+//! Policy conditions: an operator, a key and the values to compare it with.
 
 use std::fmt;
 
@@ -7,81 +7,70 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::value::{Decimal, moment, network};
 
-/// One key of one operator.
+/// One operator applied to one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// The comparison with the key's value.
     pub operator: Operator,
-    /// `aws:SourceIp`, `secretsmanager:VersionStage`; case does not count.
+    /// For example, `aws:SourceIp` or `secretsmanager:VersionStage`. Case-insensitive.
     pub key: String,
-    /// Any may match, or none of them for a negated operator. Numbers and booleans are kept as their text.
+    /// Any one must match or, for a negated operator, none. Numbers and booleans are stored as strings.
     pub values: Vec<String>,
 }
 
 /// The type of the values that an operator compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
-    /// Text as it is.
+    /// Exact string comparison.
     String,
-    /// Text without regard to case.
+    /// Case-insensitive string comparison.
     StringIgnoreCase,
-    /// Text with wildcards.
+    /// String comparison with wildcards.
     StringLike,
-    /// Decimal numbers.
     Numeric(Order),
-    /// Dates and times.
     Date(Order),
-    /// `true` or `false`.
     Bool,
-    /// Bytes, in base64.
+    /// Base64-encoded bytes.
     Binary,
-    /// Addresses and networks.
+    /// IP addresses and CIDR ranges.
     Ip,
-    /// ARNs, part by part, with wildcards.
+    /// ARNs, matched part by part with wildcards.
     Arn,
-    /// The presence of the key.
+    /// Tests whether the key is present.
     Null,
 }
 
-/// The order that a comparison of two values must have.
+/// The required ordering of the request's value relative to the policy's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// The same.
     Equal,
-    /// The request's is less.
     Less,
-    /// The request's is not greater.
     LessOrEqual,
-    /// The request's is greater.
     Greater,
-    /// The request's is not less.
     GreaterOrEqual,
 }
 
-/// The treatment of a key with several values.
+/// A set operator for multivalued keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quantifier {
-    /// Every value must match; so it holds where there is none.
+    /// Every value must match. Vacuously true if there are none.
     ForAllValues,
-    /// One value must match.
+    /// At least one value must match.
     ForAnyValue,
 }
 
-/// A condition operator with all that its name says.
+/// A parsed condition operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Operator {
-    /// The type of the compared values.
     pub family: Family,
-    /// True if the operator holds where the comparison does not.
+    /// Whether the result of the comparison is inverted.
     pub negated: bool,
-    /// True if the operator holds where the key is absent.
+    /// Whether the condition holds when the key is absent.
     pub if_exists: bool,
-    /// For keys with several values.
     pub quantifier: Option<Quantifier>,
 }
 
 impl Operator {
-    /// Reads a name such as `ForAnyValue:StringNotLikeIfExists`. Case counts.
+    /// Parses a name such as `ForAnyValue:StringNotLikeIfExists`. Names are case-sensitive.
     pub fn parse(text: &str) -> Option<Self> {
         let (quantifier, text) = match text.split_once(':') {
             Some(("ForAllValues", rest)) => (Some(Quantifier::ForAllValues), rest),
@@ -91,14 +80,14 @@ impl Operator {
         };
         let (name, if_exists) = text.strip_suffix("IfExists").map_or((text, false), |name| (name, true));
         let (family, negated) = family(name)?;
-        // Null asks whether the key exists, so it has neither form.
+        // `Null` tests for presence, so it accepts neither `IfExists` nor a set operator.
         if family == Family::Null && (if_exists || quantifier.is_some()) {
             return None;
         }
         Some(Self { family, negated, if_exists, quantifier })
     }
 
-    /// Returns whether the operator could compare anything with `value`.
+    /// Returns whether `value` is a valid operand for this operator.
     pub fn takes(&self, value: &str) -> bool {
         match self.family {
             Family::String | Family::StringIgnoreCase | Family::StringLike => true,
@@ -107,7 +96,7 @@ impl Operator {
             Family::Bool | Family::Null => value.eq_ignore_ascii_case("true") || value.eq_ignore_ascii_case("false"),
             Family::Binary => STANDARD.decode(value).is_ok(),
             Family::Ip => network(value).is_some(),
-            // A variable may stand for any number of parts.
+            // A variable may expand to any number of parts.
             Family::Arn => value == "*" || value.contains("${") || value.matches(':').count() >= 5,
         }
     }

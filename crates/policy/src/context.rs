@@ -1,27 +1,28 @@
-//! The facts of one request that conditions and variables ask for.
+//! The request context: the keys and values that conditions and policy variables refer to.
 //!
-//! A request may have a key in two spellings, such as the tags `Env` and `env`. Such a key is ambiguous: no Allow that
-//! looks at it applies, and every Deny does. Case is ignored only for ASCII letters, and only in actions, condition
-//! keys and the operators that say so.
+//! A request may have two keys that differ only in case, such as the tags `Env` and `env`. Such a key is ambiguous: no
+//! Allow that tests it applies, and every Deny that tests it does. Case is ignored only for ASCII letters, and only in
+//! actions, condition keys and the `IgnoreCase` operators.
 
 use std::borrow::Cow;
 
-/// Condition keys with their values. Keys ignore ASCII case, also in the part that names a tag; values do not.
+/// Condition keys and their values. Keys are ASCII case-insensitive, including any tag name in them. Values are
+/// case-sensitive.
 ///
-/// It is built once for a request. Keys and values that are borrowed are not copied.
+/// A context is built once per request. Borrowed keys and values are not copied.
 #[derive(Clone, Debug, Default)]
 pub struct Context<'a> {
-    /// Beside `entries`: comparing numbers finds the entry.
+    /// Key hashes, parallel to `entries`, so that a lookup compares integers first.
     hashes: Vec<u64>,
     entries: Vec<Entry<'a>>,
-    /// By the first bits of a hash, from where on there may be an entry with it.
+    /// Where to start scanning, by hash prefix.
     starts: Starts,
 }
 
-/// Number of places of entries that are remembered.
+/// The number of hash buckets.
 const STARTS: usize = 64;
 
-/// One more than the place of the first entry whose hash has these first bits; zero where there is none.
+/// For each hash prefix, the index of the first entry plus one, or zero if there is none.
 #[derive(Clone, Copy, Debug)]
 struct Starts([u16; STARTS]);
 
@@ -35,20 +36,20 @@ impl Starts {
     const NONE: Self = Self([0; STARTS]);
 
     fn add(&mut self, hash: u64, place: usize) {
-        // Too early a start only costs time.
+        // Saturating is safe: starting too early only costs time.
         let next = u16::try_from(place + 1).unwrap_or(u16::MAX);
         if let Some(start) = self.0.get_mut(slot(hash)).filter(|start| **start == 0) {
             *start = next;
         }
     }
 
-    /// The entry at which to begin a search; `None` where nothing can be found.
+    /// Returns the index at which to start scanning, or `None` if no entry can match.
     fn of(&self, hash: u64) -> Option<usize> {
         self.0.get(slot(hash)).copied().map(usize::from)?.checked_sub(1)
     }
 }
 
-/// The first six bits.
+/// Returns the top six bits of the hash.
 fn slot(hash: u64) -> usize {
     usize::try_from(hash >> 58).unwrap_or_default()
 }
@@ -66,44 +67,42 @@ enum Values<'a> {
     Many(Vec<Cow<'a, str>>),
 }
 
-/// A key that a policy asks for.
+/// A condition key that a policy references.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContextKey {
     text: Box<str>,
     hash: u64,
 }
 
-/// The values of a key in the context.
+/// The result of looking up a key in the context.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Found<'c> {
-    /// Nothing, or a list without values.
+    /// The key is missing or has an empty list.
     Absent,
-    /// The key in several spellings.
+    /// The key is ambiguous, for example because it was set in different letter cases.
     Ambiguous,
     /// At least one value.
     Values(&'c [Cow<'c, str>]),
 }
 
 impl<'a> Context<'a> {
-    /// Makes a context without keys.
     pub const fn new() -> Self {
         Self { hashes: Vec::new(), entries: Vec::new(), starts: Starts::NONE }
     }
 
-    /// Makes a context without keys that has room for `keys` of them.
     pub fn with_capacity(keys: usize) -> Self {
         Self { hashes: Vec::with_capacity(keys), entries: Vec::with_capacity(keys), starts: Starts::NONE }
     }
 
-    /// Gives a key one value: a text, or a number, a boolean, a moment or an address as its text.
+    /// Sets a key to one value. Numbers, booleans, dates and addresses are passed as strings.
     ///
-    /// A key that is there is replaced. One that is there in another spelling becomes ambiguous, as do two tags `Env`
-    /// and `env`: no Allow that looks at it applies any more, and every Deny that does so does.
+    /// An existing value is replaced. If the key exists in a different case, as with the tags `Env` and `env`, it
+    /// becomes ambiguous: no Allow that tests it applies, and every Deny that tests it does.
     pub fn set(&mut self, key: impl Into<Cow<'a, str>>, value: impl Into<Cow<'a, str>>) {
         self.put(key.into(), Values::One([value.into()]));
     }
 
-    /// Gives a key a list of values, as [`Context::set`] gives it one. A list without values is an absent key.
+    /// Like [`Context::set`], but for a list of values. An empty list is treated as an absent key.
     pub fn set_many<V: Into<Cow<'a, str>>>(
         &mut self,
         key: impl Into<Cow<'a, str>>,
@@ -120,7 +119,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Takes a key away, in all spellings.
+    /// Removes a key, ignoring case.
     pub fn remove(&mut self, key: &str) {
         if let Some(at) = self.place(hash_of(key), key) {
             self.hashes.remove(at);
@@ -132,7 +131,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The one value of a key; `None` when it is absent, ambiguous, or has several.
+    /// Returns the key's value, or `None` if the key is absent, ambiguous or has several values.
     pub fn value(&self, key: &str) -> Option<&str> {
         match self.at(hash_of(key), key) {
             Found::Values([one]) => Some(one),
@@ -140,7 +139,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Returns whether the key has a value.
+    /// Returns whether the key is present.
     pub fn has(&self, key: &str) -> bool {
         !matches!(self.at(hash_of(key), key), Found::Absent)
     }
@@ -187,18 +186,19 @@ impl ContextKey {
         Self { text: key.into(), hash: hash_of(key) }
     }
 
-    /// As it was written.
+    /// Returns the key as written in the policy.
     pub(crate) fn text(&self) -> &str {
         &self.text
     }
 }
 
 fn is_same(known: &str, key: &str) -> bool {
-    // Most are spelled as AWS spells them, which is found out faster.
+    // Fast path: most keys use AWS's capitalization.
     known == key || known.eq_ignore_ascii_case(key)
 }
 
-/// FNV-1a of the key in small letters. It only has to be quick: keys with the same hash are compared.
+/// Returns the FNV-1a hash of the lowercased key. It only needs to be fast, because colliding keys are compared in
+/// full.
 fn hash_of(key: &str) -> u64 {
     key.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(byte.to_ascii_lowercase())).wrapping_mul(0x0000_0100_0000_01b3)
@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(context.value("AWS:resourcetag/env"), Some("Prod"));
         assert!(matches!(context.find(&ContextKey::new("aws:resourcetag/ENV")), Found::Values([one]) if one == "Prod"));
         assert!(!context.has("aws:ResourceTag/En"));
-        // Only ASCII: this is the sign of Kelvin.
+        // Case folding is ASCII-only. U+212A is the Kelvin sign.
         context.set("aws:ResourceTag/K", "1");
         assert!(!context.has("aws:ResourceTag/\u{212a}"));
     }

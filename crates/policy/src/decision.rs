@@ -1,72 +1,68 @@
-//! Decisions, and the statements that they rest on.
+//! Authorization decisions and the statements that cause them.
 
 use serde::Serialize;
 
-/// A decision, with what decided.
+/// An authorization decision and its cause.
 #[must_use]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Decision<'a> {
-    /// The outcome.
     pub effect: Outcome,
-    /// The layer that decided: its policies allowed or denied, or it was the first that had to allow and did not.
+    /// The deciding layer: either its policies allowed or denied the request, or it was the first required layer
+    /// without an Allow.
     pub layer: Layer,
-    /// The statement that decided. `None` where it was the lack of one.
+    /// The deciding statement, or `None` if no statement matched.
     pub cause: Option<Cause<'a>>,
 }
 
-/// The statement that decided; of several the first one.
+/// The deciding statement. If several match, this is the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Cause<'a> {
-    /// The policy's name.
     pub policy: &'a str,
-    /// The statement's place in it, from 0.
+    /// The statement's zero-based index in the policy.
     pub statement: usize,
-    /// The statement's own name.
     pub sid: Option<&'a str>,
 }
 
-/// A decision's effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Outcome {
-    /// Allowed.
     Allow,
-    /// A statement denies it.
+    /// A statement denies the request.
     ExplicitDeny,
-    /// No statement allows it.
+    /// No statement allows the request.
     ImplicitDeny,
 }
 
-/// Policies of one sort, or another reason.
+/// A policy type, or another reason for a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Layer {
-    /// The root of the account, which has every permission on what is its own.
+    /// The account root, which has full access to the account's own resources.
     Root,
-    /// Nothing is asked: `sts:GetCallerIdentity`.
+    /// No permission is required, as for `sts:GetCallerIdentity`.
     Unconditional,
-    /// The policies of the subject.
+    /// Identity-based policies.
     Identity,
-    /// The boundary of the subject's permissions.
+    /// The permissions boundary.
     Boundary,
-    /// The policies of the session.
+    /// Session policies.
     Session,
-    /// The resource's.
+    /// The resource-based policy.
     Resource,
-    /// A grant of a key.
+    /// A KMS key grant.
     Grant,
-    /// The guardrails.
+    /// Guardrails, the equivalent of service control policies.
     Guardrail,
 }
 
 impl Decision<'_> {
-    /// Returns whether the request may go on.
     #[must_use]
     pub fn is_allowed(&self) -> bool {
         self.effect == Outcome::Allow
     }
 
-    /// The end of AWS's sentence about a denial, `because no identity-based policy allows the kms:Decrypt action`.
+    /// Returns the end of AWS's denial message, such as `because no identity-based policy allows the kms:Decrypt
+    /// action`.
     #[must_use]
     pub fn reason(&self, action: &str) -> String {
         let layer = self.layer.described();
@@ -83,7 +79,7 @@ fn article(noun: &str) -> &'static str {
 }
 
 impl Layer {
-    /// The name of such a policy in AWS's sentences.
+    /// Returns the name of this policy type in AWS's messages.
     pub const fn described(self) -> &'static str {
         match self {
             Self::Root => "account root",

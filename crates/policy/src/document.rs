@@ -1,4 +1,4 @@
-//! The content of a policy, once it has been read.
+//! The parsed representation of a policy document.
 
 use std::collections::BTreeSet;
 
@@ -10,18 +10,18 @@ use crate::parser::{self, Malformed};
 use crate::pattern::{ActionPattern, ResourcePattern};
 use crate::principal::PrincipalPattern;
 
-/// The kind of thing that a policy is attached to. It decides which elements the policy must and must not have.
+/// What a policy is attached to. This determines which elements are required and which are forbidden.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// An identity, a boundary or a session: no `Principal`, a `Resource`.
+    /// An identity, boundary or session policy. Requires `Resource` and forbids `Principal`.
     Identity,
-    /// A secret or a key: a `Principal` and a `Resource`.
+    /// The policy of a secret or key. Requires `Principal` and `Resource`.
     Resource,
-    /// A role: a `Principal`, no `Resource`.
+    /// A role's trust policy. Requires `Principal` and forbids `Resource`.
     Trust,
 }
 
-/// The version of the language. Variables are literal text in the older one, which is meant where none is named.
+/// The policy language version. The older one is the default, and treats variables as literal text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Version {
     /// `2008-10-17`.
@@ -31,7 +31,7 @@ pub enum Version {
     V2012,
 }
 
-/// A policy document, read and ready to be held against requests.
+/// A parsed and compiled policy document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
     pub(crate) version: Version,
@@ -41,38 +41,37 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// The longest list of statements.
+    /// The maximum number of statements.
     pub const STATEMENTS: usize = 1_000;
-    /// The most texts that a document has: principals, actions, resources, operators, condition keys and their values.
+    /// The maximum number of strings in a document, including principals, actions, resources, operators, condition keys
+    /// and values.
     pub const TEXTS: usize = 10_000;
-    /// Levels of objects and lists within each other. The grammar needs six.
+    /// The maximum nesting depth of objects and lists. The grammar needs six levels.
     pub const DEPTH: usize = 8;
 
-    /// Reads a document. The caller bounds the text's length, which differs from one kind of policy to the next.
+    /// Parses a document. The caller must limit the length of `text`, because the limit depends on the kind of policy.
     ///
     /// # Errors
-    /// What is wrong with the document, and where.
+    /// Returns a description of the problem and its position.
     pub fn parse(text: &str, kind: Kind) -> Result<Self, Malformed> {
         parser::parse(text, kind)
     }
 
-    /// The version of the language.
     pub const fn version(&self) -> Version {
         self.version
     }
 
-    /// `Id`.
     pub fn id(&self) -> Option<&str> {
         self.id.as_deref()
     }
 
-    /// The statements in their order; at least one.
+    /// Returns the statements in document order. There is at least one.
     pub fn statements(&self) -> &[Statement] {
         &self.statements
     }
 
-    /// The ARNs of users, roles and sessions that the policy names as principals, each once, in the order of the text.
-    /// A session's ARN stands for an id too: that of its role.
+    /// Returns the distinct user, role and session ARNs that the policy names as principals, in document order. A
+    /// session ARN resolves to the ID of its role.
     pub fn principals_to_resolve(&self) -> Vec<&str> {
         let principals = self.compiled.statements().iter().filter_map(|statement| statement.principals.as_ref());
         let mut arns = Vec::new();
@@ -85,8 +84,7 @@ impl Policy {
         arns
     }
 
-    /// The condition keys that the policy asks for, in conditions and as variables: each once, in the order of the
-    /// text.
+    /// Returns the distinct condition keys that the policy references in conditions and variables, in document order.
     pub fn context_keys(&self) -> Vec<&str> {
         let mut keys = Vec::new();
         let mut seen = BTreeSet::new();
@@ -98,8 +96,7 @@ impl Policy {
         keys
     }
 
-    /// Returns whether the policy asks for facts of a secret that may change beside its value: its tags, or the
-    /// function that rotates it.
+    /// Returns whether the policy depends on a secret's mutable attributes: its tags or its rotation function.
     pub fn asks_of_secrets(&self) -> bool {
         self.asks_for(&[
             "aws:ResourceTag/",
@@ -108,12 +105,12 @@ impl Policy {
         ])
     }
 
-    /// Returns whether the policy asks for the labels of keys: their tags and their aliases.
+    /// Returns whether the policy depends on a key's tags or aliases.
     pub fn asks_of_keys(&self) -> bool {
         self.asks_for(&["aws:ResourceTag/", "kms:ResourceAliases"])
     }
 
-    /// Returns whether a condition key begins with one of these texts.
+    /// Returns whether any referenced condition key starts with one of these prefixes.
     fn asks_for(&self, beginnings: &[&str]) -> bool {
         let begins = |key: &str, with: &&str| {
             key.as_bytes().get(..with.len()).is_some_and(|start| start.eq_ignore_ascii_case(with.as_bytes()))
@@ -122,8 +119,8 @@ impl Policy {
         keys.any(|key| beginnings.iter().any(|with| begins(key, with)))
     }
 
-    /// Gives each of these ARNs the id that it stands for, so that no namesake is meant later. An ARN without an id
-    /// concerns no caller that has one.
+    /// Binds each principal ARN to its unique ID, so that it never matches a principal recreated under the same name.
+    /// An unresolved ARN matches no caller that has an ID.
     #[must_use]
     pub fn resolve<I: AsRef<str>>(mut self, id_of: impl Fn(&str) -> Option<I>) -> Self {
         let id_of = |arn: &str| id_of(arn).map(|id| id.as_ref().into());
@@ -136,75 +133,68 @@ impl Policy {
     }
 }
 
-/// One statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statement {
-    /// `Sid`, unique in its document.
+    /// Unique within the document.
     pub sid: Option<String>,
-    /// The effect on requests that match.
     pub effect: Effect,
-    /// The principals that the statement concerns; only in policies of resources and roles.
+    /// Present only in resource and trust policies.
     pub principals: Option<Principals>,
-    /// The actions that the statement concerns.
     pub actions: Actions,
-    /// The resources that the statement concerns; in all policies but those of roles.
+    /// Present in all policies except trust policies.
     pub resources: Option<Resources>,
-    /// All must hold. In the order of the text.
+    /// All conditions must hold. In document order.
     pub conditions: Vec<Condition>,
-    /// The place of the statement in the text.
+    /// The statement's location in the document.
     pub span: Span,
 }
 
-/// A part of a text, from its first character to behind its last.
+/// A half-open range in a document.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Span {
-    /// The first character.
     pub start: Position,
-    /// Behind the last character.
+    /// The position just past the last character.
     pub end: Position,
 }
 
-/// A place in a text.
+/// A position in a document.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Position {
-    /// From 1.
+    /// One-based.
     pub line: usize,
-    /// From 1, in characters.
+    /// One-based, counted in characters.
     pub column: usize,
 }
 
-/// `Effect`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum Effect {
-    /// `Allow`.
     Allow,
-    /// `Deny`.
     Deny,
 }
 
-/// `Principal` or `NotPrincipal`; never empty.
+/// A `Principal` or `NotPrincipal` element. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Principals {
-    /// Any of these.
+    /// `Principal`.
     Are(Vec<PrincipalPattern>),
-    /// All principals except these.
+    /// `NotPrincipal`.
     AreNot(Vec<PrincipalPattern>),
 }
 
-/// `Action` or `NotAction`; never empty.
+/// An `Action` or `NotAction` element. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Actions {
-    /// Any of these.
+    /// `Action`.
     Are(Vec<ActionPattern>),
-    /// Everything but these.
+    /// `NotAction`.
     AreNot(Vec<ActionPattern>),
 }
 
-/// `Resource` or `NotResource`; never empty.
+/// A `Resource` or `NotResource` element. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resources {
-    /// Any of these.
+    /// `Resource`.
     Are(Vec<ResourcePattern>),
-    /// Everything but these.
+    /// `NotResource`.
     AreNot(Vec<ResourcePattern>),
 }

@@ -1,6 +1,6 @@
-//! The evaluation: from the policies that concern a request to a decision.
+//! Policy evaluation: combines all policies that apply to a request into a decision.
 //!
-//! All statements of all policies are looked at, whatever has been allowed before: a later Deny counts.
+//! Evaluation never stops at an Allow, because a later Deny overrides it.
 //!
 //! Source: "Policy evaluation logic" in the IAM user guide; "Key policies in AWS KMS" for keys.
 
@@ -13,21 +13,22 @@ use crate::document::Effect;
 use crate::layers::{Layers, Named, ResourceLayer, Rule};
 use crate::subject::{Subject, SubjectKind};
 
-/// True if the policies of a session limit it also where a resource's policy names the session. AWS's pages say no in
-/// one place, and its behaviour was seen to be yes in another; this is the stricter reading.
+/// Whether session policies also restrict a session that a resource policy names directly. AWS's documentation says no
+/// in one place, but AWS was observed to do so in another case. This is the stricter interpretation.
 const SESSION_POLICIES_ALWAYS_LIMIT: bool = true;
 
-/// Actions that exchange a credential for another one with the same permissions. They are allowed unless a policy
-/// denies them.
+/// Actions that exchange a credential for another with the same permissions. They are allowed unless explicitly denied.
 const NEED_NO_ALLOW: [(&str, &str); 3] =
     [("sts", "getsessiontoken"), ("signin", "consolelogin"), ("signin", "createconsolelink")];
 
-/// Decides whether `subject` may do `action` on `resource`.
+/// Decides whether `subject` may perform `action` on `resource`.
 ///
-/// `action` is `service:Name`; a text of another form is never allowed. `resource` is an ARN, or `None` for actions
-/// that have none; a text that is no ARN counts as `None`. Only statements whose resource is `*` apply to such actions.
-/// Nothing is allocated, unless a value has more than four variables, or one whose text has colons before the last part
-/// of an ARN.
+/// `action` must have the form `service:Name`; anything else is denied. `resource` is an ARN, or `None` for actions
+/// without a resource, which match only statements whose resource is `*`. A string that is not an ARN is treated as
+/// `None`.
+///
+/// This function does not allocate, unless a value has more than four variables, or a variable before the last part of
+/// an ARN expands to text with colons.
 pub fn evaluate<'a>(
     subject: &Subject<'_>,
     action: &str,
@@ -41,17 +42,17 @@ pub fn evaluate<'a>(
     }
 }
 
-/// A decision that was made within the steps of a request.
+/// A decision made within a request's step budget.
 #[must_use]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Weighed<'a> {
-    /// The decision. Where there were too few steps, an Allow that was not weighed does not count, and a Deny does.
+    /// If the budget ran out, unevaluated Allow statements are ignored and unevaluated Deny statements apply.
     pub decision: Decision<'a>,
-    /// True if there were enough steps to weigh everything.
+    /// Whether the budget sufficed to evaluate everything.
     pub is_certain: bool,
 }
 
-/// Decides as [`evaluate`] does, with steps that are taken from those of a request.
+/// Like [`evaluate`], but charges the work to the request's step budget.
 pub fn weigh<'a>(
     steps: &Steps,
     subject: &Subject<'_>,
@@ -69,7 +70,7 @@ pub fn weigh<'a>(
     Weighed { decision, is_certain: request.effort.has_sufficed() }
 }
 
-/// `None` for what is no action.
+/// Prepares a request for evaluation. Returns `None` if `action` is malformed.
 pub(crate) fn request<'a>(
     subject: &'a Subject<'a>,
     action: &str,
@@ -87,22 +88,21 @@ pub(crate) fn request<'a>(
     })
 }
 
-/// The verdict of one layer.
+/// The first matching Deny and Allow in one layer.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Verdict<'a> {
     pub(crate) denied: Option<Cause<'a>>,
     pub(crate) allowed: Option<Cause<'a>>,
 }
 
-/// The verdict of the resource's policy.
+/// The matching Deny and Allow in the resource policy.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ResourceVerdict<'a> {
     pub(crate) denied: Option<Cause<'a>>,
-    /// The Allow that names the subject most closely.
+    /// The Allow that names the subject most specifically.
     pub(crate) allowed: Option<(Strength, Cause<'a>)>,
 }
 
-/// The verdicts of all layers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Verdicts<'a> {
     pub(crate) identity: Verdict<'a>,
@@ -116,7 +116,7 @@ fn decide<'a>(request: &Request<'_>, layers: &Layers<'a>) -> Decision<'a> {
     conclude(request, layers, &Verdicts::of(request, layers))
 }
 
-/// Draws the conclusion from what the layers say.
+/// Combines the verdicts of all layers into a decision.
 pub(crate) fn conclude<'a>(request: &Request<'_>, layers: &Layers<'a>, verdicts: &Verdicts<'a>) -> Decision<'a> {
     if request.action.is("sts", "getcalleridentity") {
         return allowed(Layer::Unconditional, None);
@@ -141,14 +141,14 @@ pub(crate) fn conclude<'a>(request: &Request<'_>, layers: &Layers<'a>, verdicts:
     }
 }
 
-/// Returns whether the root of an account uses an ordinary resource of its own, which no policy of the account or the
-/// resource limits.
+/// Returns whether an account root is accessing one of its own ordinary resources. Neither the account's policies nor
+/// the resource policy restrict such access.
 fn is_root_at_home(subject: &Subject<'_>, layers: &Layers<'_>) -> bool {
     let own = |resource: ResourceLayer<'_>| resource.rule == Rule::Ordinary && Some(resource.owner) == subject.account;
     subject.kind == SubjectKind::Root && layers.resource.is_none_or(own)
 }
 
-/// The resource's policy, where it counts.
+/// Returns the resource policy if it applies to the subject.
 pub(crate) fn resource_policy<'a>(subject: &Subject<'_>, layers: &Layers<'a>) -> Option<Named<'a>> {
     layers.resource?.policy.filter(|_| !is_root_at_home(subject, layers))
 }
@@ -196,7 +196,7 @@ fn cause<'a>(policy: &Named<'a>, statement: usize) -> Cause<'a> {
 }
 
 impl<'a> Verdicts<'a> {
-    /// Asks all layers.
+    /// Evaluates every layer.
     pub(crate) fn of(request: &Request<'_>, layers: &Layers<'a>) -> Self {
         Self {
             identity: verdict(request, layers.identity),
@@ -220,7 +220,7 @@ impl<'a> Verdicts<'a> {
     }
 }
 
-/// The basis of the last steps of a decision, once nothing denies.
+/// The inputs to the final evaluation steps, once explicit denies are ruled out.
 struct Basis<'b, 'a> {
     subject: &'b Subject<'b>,
     layers: &'b Layers<'a>,
@@ -232,7 +232,7 @@ impl<'a> Basis<'_, 'a> {
         self.has_no_account() || self.subject.account == Some(resource.owner)
     }
 
-    /// Services and providers: no policies are theirs, so that only the resource's can allow.
+    /// Services and identity providers have no identity policies, so only the resource policy can allow them.
     fn has_no_account(&self) -> bool {
         matches!(self.subject.kind, SubjectKind::Service | SubjectKind::Federated)
     }
@@ -250,7 +250,7 @@ impl<'a> Basis<'_, 'a> {
             Some((Strength::Account, _)) | None => {}
         }
         let own = self.own(Limits::OfBoundaryAndSession);
-        // A key or a role that does not even let its account decide is closed to the policies of the account.
+        // Identity policies cannot grant access to a key or role whose policy does not delegate to the account.
         let is_closed = named.is_none() && matches!(rule, Rule::KeyPolicy | Rule::Trust);
         if own.is_allowed() && is_closed { lacks(Layer::Resource) } else { own }
     }
@@ -262,7 +262,7 @@ impl<'a> Basis<'_, 'a> {
         if own.is_allowed() && !is_opened { lacks(Layer::Resource) } else { own }
     }
 
-    /// The decision of the subject's own policies.
+    /// Returns the decision of the subject's identity policies.
     fn own(&self, limits: Limits) -> Decision<'a> {
         match self.verdicts.identity.allowed {
             _ if self.has_no_account() => lacks(Layer::Resource),
@@ -288,7 +288,7 @@ impl<'a> Basis<'_, 'a> {
         rule == Rule::KeyPolicy && self.layers.granted
     }
 
-    /// A grant names a user itself, and of a session only the role.
+    /// A grant names a user directly, but a session only through its role.
     fn limits_of_grants(&self) -> Limits {
         match self.subject.kind {
             SubjectKind::Session { .. } => Limits::OfBoundaryAndSession,
@@ -297,7 +297,7 @@ impl<'a> Basis<'_, 'a> {
     }
 }
 
-/// The policies that can still withhold what another one allows.
+/// The policies that can still restrict what another policy allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Limits {
     OfSession,

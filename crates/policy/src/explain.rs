@@ -1,4 +1,4 @@
-//! Explanations of decisions, for people, for the record and for simulations.
+//! Explanations of authorization decisions, for users, audit records and policy simulation.
 
 use std::collections::BTreeSet;
 
@@ -13,49 +13,44 @@ use crate::layers::{Layers, Named};
 use crate::subject::Subject;
 use crate::template::Template;
 
-/// A decision with all that led to it.
+/// A decision with the details that led to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Explanation<'a> {
-    /// The decision, the same that [`evaluate`](crate::evaluate()) comes to.
+    /// The same decision that [`evaluate`](crate::evaluate()) returns.
     pub decision: Decision<'a>,
-    /// Every statement that applies, allowing or denying, layer by layer.
+    /// Every matching Allow and Deny statement, ordered by layer.
     pub matched: Vec<Matched<'a>>,
-    /// Statements that would allow the action and do not apply, with what they lack.
+    /// Allow statements that match the action but do not apply, with the reasons.
     pub near_misses: Vec<NearMiss<'a>>,
-    /// Condition keys and variables that statements about this action and resource ask for and the request does not
-    /// have.
+    /// Condition keys and variables that are referenced by statements for this action and resource, but are missing
+    /// from the request.
     pub missing_keys: Vec<String>,
-    /// The conditions that are missing for the request to be allowed, a sentence each. Empty if it is allowed.
+    /// What must change for the request to be allowed, one sentence per item. Empty if it is allowed.
     pub needed: Vec<String>,
 }
 
-/// A statement that applies.
+/// A statement that matches the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Matched<'a> {
-    /// The layer of the statement's policy.
     pub layer: Layer,
-    /// The effect of the statement.
     pub effect: Effect,
-    /// The statement.
     pub statement: Cause<'a>,
-    /// The beginning of the statement in its policy's text.
+    /// Where the statement starts in the policy document.
     pub position: Position,
 }
 
-/// A statement that would allow the action, if it applied.
+/// An Allow statement that matches the action but does not apply to the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct NearMiss<'a> {
-    /// The layer of the statement's policy.
     pub layer: Layer,
-    /// The statement.
     pub statement: Cause<'a>,
-    /// The beginning of the statement in its policy's text.
+    /// Where the statement starts in the policy document.
     pub position: Position,
-    /// The reasons why the statement does not apply.
+    /// Why the statement does not apply.
     pub because: Vec<String>,
 }
 
-/// Decides as [`evaluate`](crate::evaluate()) does, and says why.
+/// Like [`evaluate`](crate::evaluate()), but also explains the decision.
 pub fn explain<'a>(
     subject: &Subject<'_>,
     action: &str,
@@ -140,7 +135,7 @@ impl<'a> Findings<'_, 'a> {
     }
 }
 
-/// The conditions that do not hold, each in words.
+/// Describes each condition that does not hold.
 fn failed_conditions(
     statement: &CompiledStatement,
     policy: &Policy,
@@ -163,7 +158,7 @@ fn failed_conditions(
         .collect()
 }
 
-/// The most values that a sentence repeats.
+/// The maximum number of values quoted in a message.
 const SHOWN_VALUES: usize = 5;
 
 pub(crate) fn listed<'v>(values: impl ExactSizeIterator<Item = &'v str>) -> String {
@@ -173,7 +168,7 @@ pub(crate) fn listed<'v>(values: impl ExactSizeIterator<Item = &'v str>) -> Stri
     format!("{}{end}", shown.join(" or "))
 }
 
-/// Keys that are not there, each once, in the order in which statements ask for them.
+/// Distinct missing keys, in the order in which statements reference them.
 #[derive(Debug, Default)]
 struct Missing {
     keys: Vec<String>,
@@ -211,14 +206,14 @@ impl Missing {
     }
 }
 
-/// The question in its own words.
+/// The request as the caller specified it, for use in messages.
 struct Asked<'q> {
     subject: &'q Subject<'q>,
     action: &'q str,
     resource: Option<&'q str>,
 }
 
-/// Goes on as if each layer that decided had said the opposite, until the request is allowed.
+/// Lists the changes needed to allow the request, by flipping each deciding layer in turn until it is allowed.
 fn needed<'a>(
     asked: &Asked<'_>,
     request: &Request<'_>,

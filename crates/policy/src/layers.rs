@@ -1,39 +1,36 @@
-//! The policies that decide together.
+//! The layers of policies that are evaluated together for a request.
 
 use types::AccountId;
 
 use crate::document::Policy;
 
-/// A policy with the name that a decision gives for it.
+/// A policy with the name that decisions report for it.
 #[derive(Clone, Copy, Debug)]
 pub struct Named<'a> {
     /// The name or ARN of the policy.
     pub name: &'a str,
-    /// The policy.
     pub policy: &'a Policy,
 }
 
-/// All policies that are in force for one request.
+/// All policies that apply to one request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Layers<'a> {
-    /// The policies of the subject: a user's own, attached ones and those of all groups; a role's own and attached
-    /// ones.
+    /// Identity-based policies: the inline and attached policies of a user and its groups, or of a role.
     pub identity: &'a [Named<'a>],
-    /// The most that the subject's own policies can grant.
+    /// The permissions boundary, which caps what the identity-based policies can grant.
     pub boundary: Option<Named<'a>>,
-    /// The policies that were given when the session was made. `None` if none was given; an empty list allows nothing.
+    /// The policies passed when the session was created. `None` if there were none. An empty list allows nothing.
     pub session: Option<&'a [Named<'a>]>,
-    /// The layer of the resource. `None` for a resource of the subject's own account that has no policy.
+    /// `None` for a resource that is in the subject's own account and has no policy.
     pub resource: Option<ResourceLayer<'a>>,
-    /// The guardrails: the most that any principal can be granted. An empty list sets no limit.
+    /// Caps what any principal can be granted. An empty list imposes no limit.
     pub guardrails: &'a [Named<'a>],
-    /// A grant of the key allows this operation to the subject. Counts for keys only.
+    /// Whether a key grant allows the subject this operation. Applies only to keys.
     pub granted: bool,
 }
 
 impl Layers<'_> {
-    /// Returns whether any of the policies asks for a condition key. If none does, a context without keys decides the
-    /// same.
+    /// Returns whether any policy references a condition key. If none does, an empty context gives the same decision.
     pub fn asks_context(&self) -> bool {
         let lists = [self.identity, self.session.unwrap_or_default(), self.guardrails].into_iter().flatten();
         let policies = lists.chain(&self.boundary).chain(self.resource.iter().flat_map(|resource| &resource.policy));
@@ -41,27 +38,25 @@ impl Layers<'_> {
     }
 }
 
-/// The say of a resource about its users.
+/// The resource's side of an authorization decision.
 #[derive(Clone, Copy, Debug)]
 pub struct ResourceLayer<'a> {
-    /// The account that it belongs to.
+    /// The account that owns the resource.
     pub owner: AccountId,
-    /// The relation of the resource's policy to those of the subject.
     pub rule: Rule,
-    /// The resource's policy, if it has one.
     pub policy: Option<Named<'a>>,
 }
 
-/// The relation of a resource's policy to those of the subject.
+/// How a resource policy combines with the subject's identity-based policies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
-    /// In its own account either may allow.
+    /// Within the same account, an Allow in either is sufficient.
     Ordinary,
-    /// A topic: like an ordinary resource, but a Deny in its policy also applies to the root of its account.
+    /// Like an ordinary resource, but a Deny in the topic's policy also applies to the account root.
     Topic,
-    /// A key: its policy must allow. The policies of a subject count only as far as the key's policy allows the
-    /// subject's account.
+    /// The key policy must allow the request. Identity-based policies count only to the extent that the key policy
+    /// allows the subject's account.
     KeyPolicy,
-    /// A role that a caller wants to assume: the rule is the same as for keys.
+    /// The trust policy of a role being assumed. It follows the same rule as a key policy.
     Trust,
 }

@@ -1,15 +1,15 @@
-//! IAM policies: a strict parser, and the decision whether a principal may do something.
+//! A strict parser and an evaluator for IAM policies.
 //!
-//! A document is read once, into types that cannot be wrong: elements that the grammar does not have, elements that
-//! come twice, and values that their operator could never compare are refused with their place in the text. The text
-//! itself is for the caller to keep: AWS gives a policy back as it was stored. Reading it also compiles it, so that a
-//! decision allocates nothing and looks at each statement for some nanoseconds.
+//! A document is parsed once into types that are valid by construction. Unknown elements, duplicate elements and values
+//! that are invalid for their operator are rejected with their position. The caller must retain the original text,
+//! because AWS returns a policy exactly as it was stored. Parsing also compiles the policy, so evaluation does not
+//! allocate and spends a few nanoseconds per statement.
 //!
-//! The grammar is that of the IAM user guide, "Grammar of the IAM JSON policy language".
+//! The grammar follows "Grammar of the IAM JSON policy language" in the IAM user guide.
 //!
-//! Pure: no clock, no I/O. What is deliberately not here: the policies that each principal has (`state`), and the
-//! identity of the caller (`service`).
-#![warn(missing_docs, clippy::float_arithmetic, clippy::iter_over_hash_type)]
+//! The crate is pure: it has no clock and does no I/O. It does not know which policies a principal has (see `state`) or
+//! who the caller is (see `service`).
+#![warn(clippy::float_arithmetic, clippy::iter_over_hash_type)]
 #![cfg_attr(not(test), warn(clippy::indexing_slicing))]
 
 mod access_analysis;

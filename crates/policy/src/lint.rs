@@ -1,6 +1,6 @@
-//! Lints: findings on policies that are right by the grammar and probably not meant so.
+//! The policy linter, which reports constructs that are valid but probably unintended.
 //!
-//! Nothing of this changes a decision. The severities are those of IAM Access Analyzer's policy validation.
+//! Findings never affect a decision. The severities match those of IAM Access Analyzer's policy validation.
 
 mod catalog;
 mod condition_keys;
@@ -19,40 +19,38 @@ use crate::principal::PrincipalPattern;
 use crate::public_access::is_public;
 use crate::web_identity::{open_github_trust, open_issuers};
 
-/// One finding.
+/// A linter finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Lint {
-    /// The severity of the finding.
     pub severity: Severity,
-    /// A name for programs.
+    /// A machine-readable identifier.
     pub code: &'static str,
-    /// The number of the statement, from 0; `None` for the whole policy.
+    /// The zero-based index of the statement, or `None` if the finding applies to the whole policy.
     pub statement: Option<usize>,
-    /// The statement's name.
     pub sid: Option<String>,
-    /// The beginning of the statement.
+    /// Where the statement starts.
     pub position: Position,
-    /// The fault and its remedy, in a sentence or two.
+    /// The problem and how to fix it, in one or two sentences.
     pub message: String,
 }
 
-/// The severity of a finding, from the worst.
+/// The severity of a finding, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Severity {
-    /// A part of the policy can never have an effect.
+    /// Part of the policy can never take effect.
     Error,
     /// The policy grants more than its author would expect.
     SecurityWarning,
-    /// The policy probably does something else than its author meant.
+    /// The policy probably does not do what its author intended.
     Warning,
-    /// The policy could be written better.
+    /// The policy could be improved.
     Suggestion,
 }
 
 use Severity::{Error, SecurityWarning, Suggestion, Warning};
 
-/// Looks through a policy, statement by statement.
+/// Checks a policy statement by statement and returns the findings.
 pub fn lint(policy: &Policy, kind: Kind) -> Vec<Lint> {
     let mut findings = Findings { place: None, lints: Vec::new() };
     if policy.version == Version::V2008 {
@@ -168,7 +166,7 @@ fn about_resources(findings: &mut Findings, statement: &Statement) {
     }
 }
 
-/// The characters that Secrets Manager adds to a name, and the hyphen before them.
+/// A pattern for the hyphen and six characters that Secrets Manager appends to a name in an ARN.
 const SUFFIX: &str = "-??????";
 
 fn about_resource(findings: &mut Findings, text: &str) {
@@ -195,7 +193,7 @@ fn about_resource(findings: &mut Findings, text: &str) {
     }
 }
 
-/// Returns whether a name without wildcards may already have its suffix.
+/// Returns whether a name without wildcards may already include the ARN suffix.
 fn has_suffix(name: &str) -> bool {
     let suffix = name.rsplit_once('-').map(|(_, suffix)| suffix);
     suffix.is_some_and(|suffix| suffix.len() == SUFFIX.len() - 1 && suffix.bytes().all(|b| b.is_ascii_alphanumeric()))
@@ -258,7 +256,7 @@ fn about_never_present_keys(
     }
 }
 
-/// A denial for everybody but some holds all principals of a request against its list.
+/// Checks a Deny with `NotPrincipal`, which compares every principal of a request with its list.
 fn about_the_spared(findings: &mut Findings, patterns: &[PrincipalPattern]) {
     let has =
         |sort: &str| patterns.iter().any(|pattern| matches!(pattern, PrincipalPattern::Arn(arn) if arn.contains(sort)));
@@ -299,7 +297,7 @@ fn about_variables(findings: &mut Findings, policy: &Policy, number: usize, stat
 
 const MFA: &str = "aws:MultiFactorAuthPresent";
 
-/// Conditions that come out otherwise than one thinks where the request does not have the key.
+/// Checks for conditions that behave unexpectedly when the request lacks the key.
 fn about_absent_keys(findings: &mut Findings, statement: &Statement, condition: &Condition) {
     let Condition { operator, key, values } = condition;
     let allows = statement.effect == Effect::Allow;
@@ -388,13 +386,13 @@ fn shown(pattern: &ActionPattern) -> String {
     }
 }
 
-/// Returns whether a pattern matches an action.
 fn means(pattern: &ActionPattern, action: &str) -> bool {
     let set = ActionSet::new(&Actions::Are(vec![pattern.clone()]));
     RequestAction::parse(action).is_some_and(|action| set.has(&action))
 }
 
-/// Returns whether `outer` matches everything that `inner` matches. Of two patterns with wildcards this is not known.
+/// Returns whether `outer` matches everything that `inner` matches. If `inner` has wildcards, only `*` and `service:*`
+/// are recognized as covering it.
 fn covers(outer: &ActionPattern, inner: &ActionPattern) -> bool {
     let is_every = |pattern: &ActionPattern| pattern.service.is_none() || pattern.name == "*";
     if is_every(outer) && (outer.service.is_none() || outer.service == inner.service) {

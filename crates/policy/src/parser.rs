@@ -1,8 +1,8 @@
-//! The parser: from text to a policy.
+//! The policy document parser.
 //!
-//! Every object is read by hand, so that a member that comes twice or is unknown is refused where it stands. A text
-//! that is too deep or has too many strings is refused before anything is read. A JSON number with more digits than a
-//! double keeps is refused too, since the number that is read would not be the one that was written.
+//! Objects are deserialized by hand, so that duplicate and unknown keys are rejected with their position. A document
+//! that is nested too deeply or has too many strings is rejected before parsing. So that a parsed number always equals
+//! the written one, JSON numbers with more digits than an `f64` preserves are rejected too.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,25 +21,25 @@ mod principals;
 
 pub use principals::replace_principals;
 
-/// A fault of a document, and its place.
+/// An error in a policy document, with its position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what} (line {line}, column {column})")]
 pub struct Malformed {
-    /// One sentence without a full stop. It repeats names of elements and short values of the document.
+    /// One sentence without a full stop. It may quote element names and short values from the document.
     pub what: String,
-    /// From 1.
+    /// One-based.
     pub line: usize,
-    /// From 1; just after what is wrong, or where the statement begins that has it.
+    /// One-based. Points just past the error, or at the start of the statement that contains it.
     pub column: usize,
-    /// True if a principal is at fault, for which AWS has a text of its own.
+    /// Whether the error is an unsupported principal, for which AWS has a specific message.
     pub is_principal: bool,
 }
 
-/// Begins every text about a principal.
+/// The prefix of every unsupported-principal error.
 const UNSUPPORTED_PRINCIPAL: &str = "unsupported principal";
-/// Decimal digits that a binary number of 64 bits keeps.
+/// The number of decimal digits that an `f64` preserves.
 const EXACT_DIGITS: usize = 15;
-/// The longest text that an error repeats, in characters.
+/// The maximum number of input characters quoted in an error.
 const ECHOED_CHARS: usize = 64;
 
 pub(crate) fn parse(text: &str, kind: Kind) -> Result<Policy, Malformed> {
@@ -69,7 +69,7 @@ fn malformed(error: &serde_json::Error) -> Malformed {
     Malformed { what, line: error.line(), column: error.column(), is_principal }
 }
 
-/// A document as it was read, before it is compiled.
+/// A parsed document before compilation.
 struct Read {
     version: Version,
     id: Option<String>,
@@ -116,7 +116,7 @@ impl<'de> Visitor<'de> for PolicyReader {
     }
 }
 
-/// One statement or a list of them.
+/// Deserializes one statement or a list of statements.
 struct Statements(Kind);
 
 impl<'de> DeserializeSeed<'de> for Statements {
@@ -204,14 +204,14 @@ impl<'de> Visitor<'de> for StatementReader {
         must(kind != Kind::Identity, principals.is_some(), "Principal")?;
         must(kind != Kind::Trust, resources.is_some(), "Resource")?;
         Ok(Statement {
-            // Tools write an empty one into every statement that has none.
+            // Some tools emit an empty Sid for every statement that has none.
             sid: sid.filter(|sid: &String| !sid.is_empty()),
             effect: effect.ok_or_else(|| A::Error::custom("a statement has no Effect"))?,
             principals,
             actions: actions.ok_or_else(|| A::Error::custom("a statement has neither Action nor NotAction"))?,
             resources,
             conditions: conditions.unwrap_or_default(),
-            // Found by the outline of the text.
+            // Filled in later from the pre-scan of the document.
             span: Span::default(),
         })
     }
@@ -243,7 +243,7 @@ fn patterns<T, E: Error>(texts: Vec<String>, parse: fn(&str) -> Option<T>, what:
     texts.iter().map(read).collect()
 }
 
-/// `"*"`, or an object of lists by the kind of principal.
+/// Deserializes `"*"`, or an object that maps principal types to lists.
 struct PrincipalsReader;
 
 impl<'de> DeserializeSeed<'de> for PrincipalsReader {
@@ -289,7 +289,7 @@ fn unsupported<E: Error>(text: &str) -> E {
     E::custom(format_args!("{UNSUPPORTED_PRINCIPAL} {}", echoed(text)))
 }
 
-/// Operators, each with its keys, each with its values.
+/// Deserializes a map from operators to condition keys to values.
 struct ConditionsReader;
 
 impl<'de> DeserializeSeed<'de> for ConditionsReader {
@@ -359,7 +359,7 @@ impl<'de> Visitor<'de> for Keys {
     }
 }
 
-/// A text or a list of texts; never empty.
+/// Deserializes a string or a non-empty list of strings.
 struct Texts;
 
 impl<'de> DeserializeSeed<'de> for Texts {
@@ -370,7 +370,7 @@ impl<'de> DeserializeSeed<'de> for Texts {
     }
 }
 
-/// A value of a condition or a list of them: texts, numbers, booleans.
+/// Deserializes a condition value or a list of values: strings, numbers or booleans.
 struct ConditionValues;
 
 impl<'de> DeserializeSeed<'de> for ConditionValues {
@@ -382,7 +382,7 @@ impl<'de> DeserializeSeed<'de> for ConditionValues {
     }
 }
 
-/// A text, or a number or boolean as its text.
+/// A string, or a number or boolean converted to a string.
 struct Scalar(String);
 
 impl From<String> for Scalar {
@@ -420,7 +420,7 @@ impl<'de> de::Deserialize<'de> for Scalar {
 
             fn visit_f64<E: Error>(self, value: f64) -> Result<Scalar, E> {
                 let text = value.to_string();
-                // Beyond that the number read may not be the one written.
+                // With more digits, the parsed number may differ from the written one.
                 match text.bytes().filter(u8::is_ascii_digit).count() <= EXACT_DIGITS {
                     true => Ok(Scalar(text)),
                     false => Err(E::custom("a number has more digits than JSON keeps: write it as a text")),
@@ -432,7 +432,7 @@ impl<'de> de::Deserialize<'de> for Scalar {
     }
 }
 
-/// One entry, or a list of at least one.
+/// Deserializes one value or a non-empty list.
 struct OneOrMany<T>(PhantomData<T>);
 
 impl<'de, T: de::Deserialize<'de> + From<String>> DeserializeSeed<'de> for OneOrMany<T> {
@@ -490,7 +490,7 @@ fn unknown<E: Error>(element: &str, of: &str) -> E {
     E::custom(format_args!("{} is not an element of {of}", echoed(element)))
 }
 
-/// A text of the document as an error shows it.
+/// Quotes and truncates document text for an error message.
 fn echoed(text: &str) -> String {
     let mut chars = text.chars();
     let mut start: String = chars.by_ref().take(ECHOED_CHARS).collect();

@@ -1,16 +1,16 @@
-//! Patterns of actions and resources.
+//! Action and resource patterns.
 
-/// `*`, or a service's prefix and a name with wildcards. It matches without regard to case.
+/// `*`, or a service prefix and a name that may contain wildcards. Matching is case-insensitive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActionPattern {
-    /// In small letters; `None` for `*`.
+    /// Lowercase. `None` for `*`.
     pub service: Option<String>,
-    /// With `*` and `?`.
+    /// May contain `*` and `?`.
     pub name: String,
 }
 
 impl ActionPattern {
-    /// Reads `*` or `prefix:Name`; the prefix has no wildcards.
+    /// Parses `*` or `prefix:Name`. The prefix cannot contain wildcards.
     pub fn parse(text: &str) -> Option<Self> {
         if text == "*" {
             return Some(Self { service: None, name: "*".to_owned() });
@@ -22,18 +22,18 @@ impl ActionPattern {
     }
 }
 
-/// `*`, or an ARN with wildcards and variables. It matches part by part, and case counts.
+/// `*`, or an ARN that may contain wildcards and variables. Matching is part by part and case-sensitive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourcePattern {
-    /// As it was written.
+    /// The pattern as written.
     pub text: String,
 }
 
 impl ResourcePattern {
-    /// The colons that an ARN has at least.
+    /// The minimum number of colons in an ARN.
     const COLONS: usize = 5;
 
-    /// Reads `*` or an ARN of at least six parts.
+    /// Parses `*` or an ARN with at least six parts.
     pub fn parse(text: &str) -> Option<Self> {
         let is_arn = text.starts_with("arn:") && text.matches(':').count() >= Self::COLONS;
         (text == "*" || is_arn).then(|| Self { text: text.to_owned() })

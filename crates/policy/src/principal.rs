@@ -1,26 +1,26 @@
-//! The principals of a statement in the policy of a resource or a role.
+//! Principals in resource policies and trust policies.
 
 use types::AccountId;
 
-/// One principal of a `Principal` element.
+/// One entry of a `Principal` element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PrincipalPattern {
     /// `*` or `{"AWS": "*"}`.
     Anyone,
-    /// An account, by number or by the ARN of its root.
+    /// An account, given by its ID or its root ARN.
     Account(AccountId),
-    /// A user, a role or a session, by ARN: without wildcards.
+    /// The ARN of a user, role or session. Wildcards are not allowed.
     Arn(String),
-    /// The unique id that is left of an ARN after its user or role is gone.
+    /// The unique ID that replaces an ARN after its user or role is deleted.
     UniqueId(String),
-    /// A service, `secretsmanager.amazonaws.com`.
+    /// A service, such as `secretsmanager.amazonaws.com`.
     Service(String),
     /// An identity provider.
     Federated(String),
 }
 
 impl PrincipalPattern {
-    /// Reads a value of the `AWS` member.
+    /// Parses a value of the `AWS` key.
     pub(crate) fn aws(text: &str) -> Option<Self> {
         if text == "*" {
             return Some(Self::Anyone);
@@ -55,13 +55,13 @@ impl PrincipalPattern {
         }
     }
 
-    /// Reads a value of the `Service` member.
+    /// Parses a value of the `Service` key.
     pub(crate) fn service(text: &str) -> Option<Self> {
         let is_host = text.contains('.') && text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'.' || b == b'-');
         is_host.then(|| Self::Service(text.to_owned()))
     }
 
-    /// Reads a value of the `Federated` member: a provider's ARN or host.
+    /// Parses a value of the `Federated` key: a provider's ARN or host name.
     pub(crate) fn federated(text: &str) -> Option<Self> {
         let is_name =
             !text.is_empty() && !text.contains(['*', '?']) && text.bytes().all(|byte| byte.is_ascii_graphic());

@@ -1,12 +1,13 @@
-//! The check for public access, which BlockPublicPolicy refuses.
+//! Detects policies that grant public access, which BlockPublicPolicy rejects.
 
 use crate::condition::{Condition, Family};
 use crate::document::{Effect, Policy, Principals, Statement};
 use crate::principal::PrincipalPattern;
 use crate::value::network;
 
-/// Keys that say where a request comes from or who sends it; fixed values of one of these make a grant narrow. In
-/// small letters. AWS documents such a list with "The meaning of public" for S3, and uses the same analysis here.
+/// Lowercase keys that identify a request's origin or sender. A fixed value for any of them makes a statement
+/// non-public. AWS documents such a list for S3 under "The meaning of public" and uses the same analysis for Secrets
+/// Manager.
 const NARROWING: [&str; 16] = [
     "aws:principalaccount",
     "aws:principalarn",
@@ -26,11 +27,11 @@ const NARROWING: [&str; 16] = [
     "sts:externalid",
 ];
 
-/// A network with fewer fixed bits is as good as everywhere.
+/// A CIDR range with a shorter prefix counts as public.
 const NARROW_BITS: u8 = 8;
 
 impl Policy {
-    /// Returns whether a statement allows everybody something, without a condition that narrows the callers down.
+    /// Returns whether any statement allows access to everyone without a condition that restricts the callers.
     pub fn grants_public_access(&self) -> bool {
         self.statements.iter().any(is_public)
     }
@@ -45,7 +46,8 @@ pub(crate) fn is_public(statement: &Statement) -> bool {
     statement.effect == Effect::Allow && everybody && !statement.conditions.iter().any(narrows)
 }
 
-/// Only a comparison that fails where the key is absent, with values that do not match everything.
+/// Returns whether a condition restricts the callers. It must fail when the key is absent, and its values must not
+/// match everything.
 fn narrows(condition: &Condition) -> bool {
     let operator = condition.operator;
     let can_fail = !operator.negated && !operator.if_exists && operator.quantifier.is_none();
@@ -58,8 +60,8 @@ fn narrows(condition: &Condition) -> bool {
     can_fail && NARROWING.contains(&condition.key.to_ascii_lowercase().as_str()) && condition.values.iter().all(fixed)
 }
 
-/// Returns whether a pattern has enough fixed text before its first wildcard: an ARN up to its account, an account as a
-/// whole, other values something.
+/// Returns whether a pattern has a sufficient literal prefix before its first wildcard. An ARN must be literal through
+/// the account, an account ID must be entirely literal, and other values need at least one alphanumeric character.
 fn begins_fixed(key: &str, value: &str) -> bool {
     let start = value.split(['*', '?']).next().unwrap_or_default();
     let key = key.to_ascii_lowercase();
@@ -71,7 +73,7 @@ fn begins_fixed(key: &str, value: &str) -> bool {
     }
     if key.ends_with("arn") {
         let mut parts = start.splitn(6, ':').skip(4);
-        // The part behind the account has begun, so that the account is all there.
+        // The part after the account has started, so the account ID is complete.
         return parts.next().is_some_and(|account| !account.is_empty()) && parts.next().is_some();
     }
     start.chars().any(char::is_alphanumeric)

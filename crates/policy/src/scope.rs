@@ -7,27 +7,25 @@ use crate::action::{Action, Tier};
 
 macro_rules! scopes {
     ($($(#[$doc:meta])* $variant:ident = $action:ident, $tier:ident;)+) => {
-        /// A part of an action that has a tier of its own.
+        /// A subset of an action's requests that has its own privilege tier.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Scope {
             $($(#[$doc])* $variant,)+
         }
 
         impl Scope {
-            /// All scopes.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
-            /// The value of [`Scope::KEY`] in requests of this scope.
+            /// Returns the value of [`Scope::KEY`] for requests in this scope.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => stringify!($variant),)+ }
             }
 
-            /// The action that this scope is a part of.
             pub const fn action(self) -> Action {
                 match self { $(Self::$variant => Action::$action,)+ }
             }
 
-            /// The privilege that requests of this scope need.
+            /// Returns the privilege tier that requests in this scope require.
             pub const fn tier(self) -> Tier {
                 match self { $(Self::$variant => Tier::$tier,)+ }
             }
@@ -36,7 +34,7 @@ macro_rules! scopes {
 }
 
 scopes! {
-    /// Start a new barrier term.
+    /// Start a new barrier key term.
     RotateBarrier = ChangeKeyring, Operator;
     /// Replace the root key.
     RotateRoot = ChangeKeyring, Root;
@@ -51,7 +49,6 @@ scopes! {
 }
 
 impl Scope {
-    /// The condition key.
     pub const KEY: &'static str = "conclave:Scope";
 
     /// Returns whether only the root principal may make such a request, whatever the policies say. An unseal provider

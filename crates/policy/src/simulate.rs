@@ -1,7 +1,6 @@
-//! Simulations: what policies would decide, for principals, accounts and resources that need not exist.
+//! Policy simulation: evaluates policies for principals, accounts and resources that need not exist.
 //!
-//! Everything is matched by its text. Source: SimulateCustomPolicy and SimulatePrincipalPolicy in the IAM API
-//! reference.
+//! Everything is matched textually. Source: SimulateCustomPolicy and SimulatePrincipalPolicy in the IAM API reference.
 
 use std::ops::Range;
 
@@ -20,50 +19,47 @@ use crate::layers::{Layers, Named, ResourceLayer, Rule};
 use crate::subject::{Subject, SubjectKind};
 use crate::value::{Decimal, address, moment};
 
-/// A policy of a simulation.
+/// An input policy of a simulation.
 #[derive(Clone, Copy, Debug)]
 pub struct Source<'a> {
-    /// The name of the policy in results, `PolicyInputList.1` or the policy's own. Each has another.
+    /// The name used in results: `PolicyInputList.1` or the policy's own name. Must be unique.
     pub id: &'a str,
-    /// The origin of the policy, in AWS's words: `IAM Policy`, `user`, `group`, `aws-managed`.
+    /// The policy's source type, in AWS's terms: `IAM Policy`, `user`, `group` or `aws-managed`.
     pub kind: &'a str,
-    /// The policy.
     pub policy: &'a Policy,
 }
 
-/// The request that is simulated, with its policies.
+/// A simulated request and the policies that apply to it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Simulation<'a> {
-    /// The policies of the subject.
+    /// The subject's identity policies.
     pub policies: &'a [Source<'a>],
-    /// The boundary of its permissions.
+    /// The subject's permissions boundary.
     pub boundary: Option<Source<'a>>,
-    /// The policy that every one of the resources has.
+    /// The resource policy, applied to every resource.
     pub resource_policy: Option<Source<'a>>,
-    /// The account that owns the resources, by number or by the ARN of its root; the caller's if it is left out.
+    /// The account that owns the resources, as an account ID or a root ARN. Defaults to the caller's account.
     pub resource_owner: Option<&'a str>,
-    /// The ARN of the user, role or session that asks. It must be there with a policy of resources.
+    /// The ARN of the calling user, role or session. Required if there is a resource policy.
     pub caller: Option<&'a str>,
-    /// Names of actions of any service.
+    /// Action names, of any service.
     pub actions: &'a [&'a str],
-    /// ARNs; `*` is meant by an empty list.
+    /// Resource ARNs. An empty list means `*`.
     pub resources: &'a [&'a str],
-    /// The facts of the request.
+    /// The request's condition keys.
     pub context: &'a [ContextEntry],
 }
 
-/// One condition key of a simulated request.
+/// A condition key of a simulated request, with its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContextEntry {
-    /// The key.
     pub key: String,
-    /// The type of the entry's values.
     pub kind: EntryKind,
-    /// The values; one, unless it is a list.
+    /// Exactly one value, unless `kind` is a list type.
     pub values: Vec<String>,
 }
 
-/// `ContextKeyType`.
+/// AWS's `ContextKeyType`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryKind {
     is_list: bool,
@@ -81,7 +77,7 @@ enum EntryFamily {
 }
 
 impl EntryKind {
-    /// Reads AWS's name of a type: `string`, `numericList`. Case does not count, as AWS's clients do not agree on it.
+    /// Parses an AWS type name such as `string` or `numericList`. Ignores case, because AWS's clients disagree on it.
     pub fn parse(text: &str) -> Option<Self> {
         let name = text.to_ascii_lowercase();
         let (name, is_list) = name.strip_suffix("list").map_or((name.as_str(), false), |name| (name, true));
@@ -109,31 +105,24 @@ impl EntryKind {
     }
 }
 
-/// The reason why a simulation cannot be made. The texts repeat what was given.
+/// An invalid simulation. The messages quote the caller's input.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SimulationError {
-    /// A name that is none of an action.
     #[error("{0:?} is not the name of an action")]
     Action(String),
-    /// A resource that is neither `*` nor an ARN.
     #[error("{0:?} is neither * nor an ARN")]
     Resource(String),
-    /// A caller that is no user, role or session.
     #[error("{0:?} is not the ARN of a user, a role or a session")]
     Caller(String),
-    /// A policy of resources without a caller.
     #[error("a resource policy can be simulated for a caller only")]
     NoCaller,
-    /// An owner that is no account.
     #[error("{0:?} is neither an account nor the ARN of its root")]
     Owner(String),
-    /// A key whose values are not of its type, or that has several values and may have one.
+    /// A value does not match the key's type, or a single-valued key does not have exactly one value.
     #[error("the values of {0:?} are not of its type")]
     Values(String),
-    /// A key that comes twice.
     #[error("{0:?} is given twice")]
     Twice(String),
-    /// More than can be answered.
     #[error("there are more than {} pairs of an action and a resource", Simulation::PAIRS)]
     TooMany,
 }
@@ -141,33 +130,32 @@ pub enum SimulationError {
 /// The result for one action on one resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EvaluationResult<'a> {
-    /// As it was given.
+    /// The action, as passed in.
     pub action: &'a str,
-    /// As it was given; `*` where none was.
+    /// The resource as passed in, or `*` if there was none.
     pub resource: &'a str,
-    /// The decision.
     pub decision: Decision<'a>,
-    /// The statements that led to the outcome: those that deny, or else those that allow. Empty for an implicit denial.
+    /// The deciding statements: those that deny or, if none does, those that allow. Empty for an implicit deny.
     pub matched: Vec<MatchedStatement<'a>>,
-    /// Keys that the policies ask for and the simulation does not have.
+    /// Condition keys that the policies reference but the simulation does not provide.
     pub missing_context_values: Vec<String>,
-    /// The verdict of the boundary, if there is one.
+    /// Whether the permissions boundary allows the request, if there is one.
     pub allowed_by_boundary: Option<bool>,
 }
 
-/// A statement that brought a result about.
+/// A statement that contributed to a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MatchedStatement<'a> {
-    /// [`Source::id`].
+    /// The policy's [`Source::id`].
     pub source_id: &'a str,
-    /// [`Source::kind`].
+    /// The policy's [`Source::kind`].
     pub source_kind: &'a str,
-    /// The place of the statement in the policy's text.
+    /// The statement's position in the policy document.
     pub span: Span,
 }
 
 impl Outcome {
-    /// The value of `EvalDecision`.
+    /// Returns the value of `EvalDecision`.
     pub const fn eval_decision(self) -> &'static str {
         match self {
             Self::Allow => "allowed",
@@ -178,22 +166,19 @@ impl Outcome {
 }
 
 impl Simulation<'_> {
-    /// The most pairs of an action and a resource in one simulation.
+    /// Maximum number of action-resource pairs in one simulation.
     pub const PAIRS: usize = 10_000;
 }
 
-/// Simulates every action on every resource, in the order given, all resources of an action together.
-///
-/// # Errors
-/// What cannot be simulated.
+/// Simulates every action on every resource. Results are in input order, grouped by action.
 pub fn simulate<'a>(simulation: &Simulation<'a>) -> Result<Vec<EvaluationResult<'a>>, SimulationError> {
     Ok(simulate_pairs(simulation, 0..Simulation::PAIRS)?.collect())
 }
 
-/// The same of some pairs of an action and a resource, by their numbers from 0, and of each only when it is asked for.
+/// Like [`simulate`], but lazily evaluates only the action-resource pairs with the given zero-based indexes.
 ///
 /// # Errors
-/// What cannot be simulated, whichever pairs are asked for.
+/// Fails if any part of the simulation is invalid, even outside the requested range.
 pub fn simulate_pairs<'s, 'a>(
     simulation: &'s Simulation<'a>,
     numbers: Range<usize>,
@@ -229,7 +214,7 @@ fn check_names(actions: &[&str], resources: &[&str]) -> Result<(), SimulationErr
     }
 }
 
-/// The subject of a simulation that names no caller.
+/// The subject of a simulation without a caller.
 const NOBODY: Subject<'static> = Subject { account: None, arn: "", kind: SubjectKind::User { id: None } };
 
 fn caller<'a>(simulation: &Simulation<'a>) -> Result<Subject<'a>, SimulationError> {
@@ -261,20 +246,20 @@ fn context<'a>(entries: &'a [ContextEntry], subject: &Subject<'a>) -> Result<Con
     Ok(context)
 }
 
-/// The account that owns the resources; `None` where it makes no difference.
+/// Returns the account that owns the resources, or `None` if ownership does not affect the result.
 fn owner(simulation: &Simulation<'_>, subject: &Subject<'_>) -> Result<Option<AccountId>, SimulationError> {
     let Some(text) = simulation.resource_owner else {
         return Ok(subject.account.filter(|_| simulation.resource_policy.is_some()));
     };
     let root = Subject::from_arn(text).filter(|subject| subject.kind == SubjectKind::Root);
     match text.parse().ok().or_else(|| root?.account) {
-        // Without a caller, the resources belong to the account that asks for the simulation.
+        // Without a caller, the resources belong to the account that requested the simulation.
         Some(account) => Ok(Some(account).filter(|_| simulation.caller.is_some())),
         None => Err(SimulationError::Owner(text.to_owned())),
     }
 }
 
-/// A simulation with all that its pairs have in common.
+/// A validated simulation, with the state that all action-resource pairs share.
 struct Stage<'s, 'a> {
     simulation: &'s Simulation<'a>,
     subject: Subject<'a>,
@@ -285,7 +270,7 @@ struct Stage<'s, 'a> {
 
 impl<'a> Stage<'_, 'a> {
     fn result(&self, action: &'a str, resource: &'a str) -> EvaluationResult<'a> {
-        // Only a key that has a policy is closed to the policies of its account.
+        // A KMS key restricts its account's identity policies only if a key policy was provided.
         let is_key = action.to_ascii_lowercase().starts_with("kms:") && self.simulation.resource_policy.is_some();
         let layers = Layers {
             identity: &self.identity,
@@ -335,7 +320,7 @@ impl<'a> Stage<'_, 'a> {
         Some(MatchedStatement { source_id: source.id, source_kind: source.kind, span })
     }
 
-    /// The decision with the names of the simulation itself, which outlive what it was made of.
+    /// Rebuilds a decision so that it borrows from the simulation instead of the short-lived explanation.
     fn lasting(&self, decision: &Decision<'_>) -> Decision<'a> {
         let Decision { effect, layer, cause } = *decision;
         let cause = cause.and_then(|Cause { policy, statement, .. }| {

@@ -1,45 +1,44 @@
-//! The subject: the caller, as policies see it.
+//! The subject of a policy evaluation: the calling principal.
 
 use types::AccountId;
 
 use crate::arn::Arn;
 
-/// The principal of a request, as policies see it.
+/// The principal of a request, as seen by policies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Subject<'a> {
-    /// The account that it belongs to. Services and providers belong to none.
+    /// The principal's account. `None` for services and identity providers.
     pub account: Option<AccountId>,
-    /// A user's, session's or provider's ARN; the host of a service.
+    /// The ARN of a user, session or identity provider, or the host name of a service.
     pub arn: &'a str,
-    /// The kind of subject.
     pub kind: SubjectKind<'a>,
 }
 
-/// The kind of a subject. A subject that has an id is known by the id alone: an ARN in a policy that was not resolved
-/// to an id (`Policy::resolve`) never matches it. A subject without an id is known by its ARN, as in a simulation.
+/// The kind of a subject. A subject with a unique ID is matched by that ID alone: an ARN in a policy that was not
+/// resolved to an ID (`Policy::resolve`) never matches it. A subject without an ID, as in a simulation, is matched by
+/// its ARN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SubjectKind<'a> {
-    /// The account itself.
+    /// The account's root user.
     Root,
-    /// A user.
     User {
-        /// The unique id of the user, `AIDA...`.
+        /// The user's unique ID, `AIDA...`.
         id: Option<&'a str>,
     },
-    /// A role in use; the ARN is the session's.
+    /// An assumed role. The subject's ARN is the session ARN.
     Session {
-        /// The unique id of the role, `AROA...`.
+        /// The role's unique ID, `AROA...`.
         role_id: Option<&'a str>,
     },
-    /// A service that acts by itself.
+    /// A service acting on its own behalf.
     Service,
-    /// A caller that an identity provider vouches for.
+    /// A caller authenticated by an identity provider.
     Federated,
 }
 
 impl<'a> Subject<'a> {
-    /// Reads an ARN of an account's root, a user, a session or a role, which is taken for a session of no name. The
-    /// subject has no id.
+    /// Parses the ARN of an account root, a user, a session or a role. A role is treated as an unnamed session. The
+    /// resulting subject has no unique ID.
     pub fn from_arn(arn: &'a str) -> Option<Self> {
         let parts = Arn::parse(arn)?;
         let account = Some(parts.account().parse().ok()?);
@@ -54,7 +53,7 @@ impl<'a> Subject<'a> {
         Some(Self { account, arn, kind })
     }
 
-    /// The user's name, without its path.
+    /// Returns the user name, without its path.
     pub fn user_name(&self) -> Option<&'a str> {
         match self.kind {
             SubjectKind::User { .. } => self.arn.rsplit('/').next(),
@@ -62,8 +61,8 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Returns whether the subject's ARN is that of a session of the role. A session's ARN lacks the role's path, so
-    /// names are compared: an account has no two roles of one name.
+    /// Returns whether the subject is a session of the role. Session ARNs omit the role's path, so this compares role
+    /// names, which are unique within an account.
     pub(crate) fn is_session_of(&self, role_arn: &str) -> bool {
         let (Some(own), Some(role)) = (Arn::parse(self.arn), Arn::parse(role_arn)) else { return false };
         if self.arn == role_arn {

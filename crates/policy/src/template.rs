@@ -1,27 +1,26 @@
-//! Texts of a policy with wildcards and variables, read once into tokens.
+//! Parsing and matching of policy strings that contain wildcards and policy variables.
 //!
-//! What a variable stands for is always literal: a tag whose value is `*` matches a star and nothing else.
+//! A substituted value is always literal: a tag whose value is `*` matches only an asterisk.
 
 use crate::context::{Context, ContextKey, Found};
 use crate::document::Version;
 
-/// A text with wildcards and variables.
+/// A tokenized string with wildcards and policy variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Template {
     tokens: Box<[Token]>,
     variables: Box<[Variable]>,
 }
 
-/// A piece of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Token {
-    /// Itself, byte for byte.
+    /// Literal text, matched byte for byte.
     Text(Box<str>),
-    /// Any run of characters, an empty one too.
+    /// `*`: zero or more characters.
     Star,
-    /// One character: a Unicode scalar value.
+    /// `?`: exactly one Unicode scalar value.
     Any,
-    /// The text of the variable with that number.
+    /// The value of the variable with this index.
     Variable(usize),
 }
 
@@ -32,36 +31,36 @@ pub(crate) struct Variable {
     pub(crate) default: Option<Box<str>>,
 }
 
-/// The meaning of `*` and `?` in a text.
+/// Whether `*` and `?` are wildcards or literal characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wildcards {
     Match,
     AreLiteral,
 }
 
-/// The texts of a template's variables in one request.
+/// The result of looking up a template's variables in a request context.
 enum Substitution<'a> {
-    /// Every variable has its text.
+    /// Every variable has a value.
     Complete(Substitutes<'a>),
-    /// One has none: the template matches nothing.
+    /// A variable has no value, so the template matches nothing.
     Missing,
-    /// One of the variables has a key that is there in two spellings, so the template's text is not known.
+    /// A variable's key is present in two spellings, so its value is unknown.
     Ambiguous,
 }
 
-/// Bytes that a processor compares in one step.
+/// Bytes that the CPU compares in one step.
 pub(crate) const COMPARED_AT_ONCE: usize = 16;
 
-/// Variables that need no allocation.
+/// Number of variable values stored without allocating.
 const INLINE: usize = 4;
 
-/// The texts of variables, by their numbers.
+/// Variable values, by index.
 pub(crate) struct Substitutes<'a> {
     first: [&'a str; INLINE],
     rest: Vec<&'a str>,
 }
 
-/// Of a template without variables.
+/// The values for a template without variables.
 static NONE: Substitutes<'static> = Substitutes::EMPTY;
 
 impl<'a> Substitutes<'a> {
@@ -79,17 +78,17 @@ impl<'a> Substitutes<'a> {
         self.first.get(number).copied().or_else(beyond).unwrap_or_default()
     }
 
-    /// Returns whether one of the texts has a colon, which divides ARNs.
+    /// Returns whether any value contains a colon, the ARN field separator.
     pub(crate) fn have_a_colon(&self) -> bool {
         self.first.iter().chain(&self.rest).any(|text| text.contains(':'))
     }
 }
 
 impl Template {
-    /// Reads a text. In the older version of the language variables are text.
+    /// Parses a template. In the 2008 policy language, `${...}` is literal text.
     ///
     /// # Errors
-    /// What is wrong with a variable.
+    /// Returns a description of the malformed variable.
     pub(crate) fn parse(text: &str, version: Version, wildcards: Wildcards) -> Result<Self, &'static str> {
         let mut reader = Reader { wildcards, tokens: Vec::new(), variables: Vec::new(), literal: String::new() };
         let mut rest = text;
@@ -105,23 +104,22 @@ impl Template {
         Ok(reader.finish())
     }
 
-    /// The pieces, in order.
     pub(crate) fn tokens(&self) -> &[Token] {
         &self.tokens
     }
 
-    /// The variables, in the order of their numbers.
+    /// Returns the variables in index order.
     pub(crate) fn variables(&self) -> &[Variable] {
         &self.variables
     }
 
-    /// The number of further looks at each byte of a text.
+    /// Returns the worst-case number of extra comparisons per input byte.
     pub(crate) fn looks_per_byte(&self) -> u64 {
         looks_per_byte(&self.tokens)
     }
 
-    /// Runs a test with the texts of the variables. The answer is no if a variable has no text, and `in_doubt` if one
-    /// is ambiguous.
+    /// Runs `test` with the variables' values. Returns false if a variable has no value, and `in_doubt` if one is
+    /// ambiguous.
     pub(crate) fn test(
         &self,
         context: &Context<'_>,
@@ -155,7 +153,6 @@ impl Template {
         if missing { Substitution::Missing } else { Substitution::Complete(substitutes) }
     }
 
-    /// Returns whether the template matches a text.
     pub(crate) fn matches(&self, substitutes: &Substitutes<'_>, text: &str) -> bool {
         match self.tokens.as_ref() {
             [Token::Text(known)] => known.as_ref() == text,
@@ -163,7 +160,7 @@ impl Template {
         }
     }
 
-    /// Returns whether a text fits without regard to ASCII case; wildcards have no meaning.
+    /// Compares with `text`, ignoring ASCII case. Wildcards are not supported.
     pub(crate) fn equals_ignoring_case(&self, substitutes: &Substitutes<'_>, text: &str) -> bool {
         let mut rest = text.as_bytes();
         for token in &self.tokens {
@@ -178,7 +175,7 @@ impl Template {
 }
 
 impl Token {
-    /// The text that must be there; `None` for a wildcard.
+    /// Returns the literal text that the token requires, or `None` for a wildcard.
     fn text<'a>(&'a self, substitutes: &Substitutes<'a>) -> Option<&'a str> {
         match self {
             Self::Text(text) => Some(text),
@@ -187,7 +184,7 @@ impl Token {
         }
     }
 
-    /// The token with its variable as text.
+    /// Returns a copy of the token with a variable replaced by its value.
     pub(crate) fn substituted(&self, substitutes: &Substitutes<'_>) -> Self {
         match self {
             Self::Variable(number) => Self::Text(substitutes.text(*number).into()),
@@ -196,10 +193,11 @@ impl Token {
     }
 }
 
-/// The number of further looks at each byte of a text: what stands between two stars is tried at every place.
+/// Returns the worst-case number of extra comparisons per input byte. A segment between two stars is tried at every
+/// offset.
 pub(crate) fn looks_per_byte(tokens: &[Token]) -> u64 {
     let mut segments = tokens.split(|token| *token == Token::Star);
-    // The first and the last are held against one place only.
+    // The first and last segments are anchored, so each is compared only once.
     let _ends = (segments.next(), segments.next_back());
     let looks = |token: &Token| match token {
         Token::Text(text) => 1 + text.len() / COMPARED_AT_ONCE,
@@ -209,15 +207,15 @@ pub(crate) fn looks_per_byte(tokens: &[Token]) -> u64 {
     segments.flatten().map(looks).map(|looks| looks as u64).sum()
 }
 
-/// Returns whether a text fits tokens that have no variables.
+/// Returns whether `text` matches tokens that contain no variables.
 pub(crate) fn fits_literally(tokens: &[Token], text: &str) -> bool {
     fits(tokens, &NONE, text)
 }
 
-/// Returns whether tokens match a text. There is no recursion, and the time is at most the product of the lengths: the
-/// tokens between two stars are searched for from the left, and once found never have to be searched for again.
+/// Returns whether `text` matches the tokens. Does not recurse, and takes time at most proportional to the product of
+/// the lengths: each segment between two stars is searched for from the left, without backtracking.
 pub(crate) fn fits(tokens: &[Token], substitutes: &Substitutes<'_>, text: &str) -> bool {
-    // Most patterns end here: what they begin with is not there.
+    // Fast path: most patterns fail on their literal prefix.
     if let [Token::Text(start), ..] = tokens
         && !text.starts_with(start.as_ref())
     {
@@ -237,7 +235,7 @@ pub(crate) fn fits(tokens: &[Token], substitutes: &Substitutes<'_>, text: &str) 
     ends(segment, substitutes, rest)
 }
 
-/// The rest of `text` after a beginning that matches.
+/// Strips a prefix that matches `segment`.
 fn strip<'t>(segment: &[Token], substitutes: &Substitutes<'_>, text: &'t str) -> Option<&'t str> {
     segment.iter().try_fold(text, |rest, token| match token.text(substitutes) {
         Some(wanted) => rest.strip_prefix(wanted),
@@ -245,7 +243,7 @@ fn strip<'t>(segment: &[Token], substitutes: &Substitutes<'_>, text: &'t str) ->
     })
 }
 
-/// The rest of `text` after the first place that matches.
+/// Returns the rest of `text` after the first match of `segment`.
 fn find<'t>(segment: &[Token], substitutes: &Substitutes<'_>, text: &'t str) -> Option<&'t str> {
     let start = segment.first().and_then(|token| token.text(substitutes)).unwrap_or_default();
     let mut rest = text;
@@ -258,8 +256,8 @@ fn find<'t>(segment: &[Token], substitutes: &Substitutes<'_>, text: &'t str) -> 
     }
 }
 
-/// The place of `wanted` in `text`. The texts are short: a search by the first byte costs less than the preparation of
-/// a better one.
+/// Returns the offset of `wanted` in `text`. The strings are short, so scanning for the first byte is cheaper than
+/// setting up a smarter search.
 fn position(text: &str, wanted: &str) -> Option<usize> {
     let (text, wanted) = (text.as_bytes(), wanted.as_bytes());
     let Some(first) = wanted.first() else { return Some(0) };
@@ -274,7 +272,7 @@ fn position(text: &str, wanted: &str) -> Option<usize> {
     }
 }
 
-/// Returns whether the end of `text` fits.
+/// Returns whether `text` ends with a match of `segment`.
 fn ends(segment: &[Token], substitutes: &Substitutes<'_>, text: &str) -> bool {
     let stripped = segment.iter().rev().try_fold(text, |rest, token| match token.text(substitutes) {
         Some(wanted) => rest.strip_suffix(wanted),
@@ -291,7 +289,6 @@ fn without_first(text: &str) -> Option<&str> {
     chars.next().map(|_| chars.as_str())
 }
 
-/// Collects the tokens of a text.
 struct Reader {
     wildcards: Wildcards,
     tokens: Vec<Token>,
@@ -307,13 +304,13 @@ impl Reader {
             _ => return self.literal.push(c),
         };
         self.end_literal();
-        // Two stars in a row say no more than one.
+        // Consecutive stars are equivalent to one.
         if token != Token::Star || self.tokens.last() != Some(&Token::Star) {
             self.tokens.push(token);
         }
     }
 
-    /// Reads a variable from behind its `${`, and returns the text that follows it.
+    /// Parses a variable, starting after its `${`, and returns the remaining text.
     fn variable<'t>(&mut self, inside: &'t str) -> Result<&'t str, &'static str> {
         for escaped in ['*', '?', '$'] {
             if let Some(rest) = inside.strip_prefix(escaped).and_then(|rest| rest.strip_prefix('}')) {

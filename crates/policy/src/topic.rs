@@ -35,7 +35,8 @@ const ENFORCED_ACTIONS: [Action; 14] = [
     Action::UntagTopic,
 ];
 
-/// Actions that no request has here, but that AWS's default policy and common modules list next to the others.
+/// Actions that Conclave never authorizes, but that AWS's default policy and common modules list with the enforced
+/// ones.
 const UNUSED_ACTIONS: [&str; 4] =
     ["sns:GetDataProtectionPolicy", "sns:PutDataProtectionPolicy", "sns:Receive", "sns:RemovePermission"];
 
@@ -75,9 +76,7 @@ const CONDITION_KEYS: &[&str] = &[
 pub struct AlarmMessage<'a> {
     /// The account of the alarm and the topic.
     pub account: AccountId,
-    /// The alarm's ARN.
     pub alarm_arn: &'a str,
-    /// The topic's ARN.
     pub topic_arn: &'a str,
 }
 
@@ -85,7 +84,7 @@ impl Policy {
     /// Checks that the cluster can enforce every statement on a topic of `owner`.
     ///
     /// # Errors
-    /// The first statement that it cannot enforce, with the cause.
+    /// Describes the first unenforceable statement and the cause.
     pub fn check_for_topic(&self, owner: AccountId) -> Result<(), String> {
         for (number, (statement, compiled)) in (1..).zip(self.statements.iter().zip(self.compiled.statements())) {
             let unknown_key = compiled.context_keys().find(|key| !is_listed(key, CONDITION_KEYS));

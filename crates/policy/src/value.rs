@@ -1,4 +1,4 @@
-//! Values of conditions that are more than text: decimals, moments, networks.
+//! Parsing of typed condition values: decimals, timestamps and IP networks.
 
 use std::cmp::Ordering;
 use std::net::IpAddr;
@@ -8,10 +8,10 @@ use jiff::Timestamp;
 use jiff::civil::{Date, Time};
 use jiff::tz::Offset;
 
-/// The longest decimal.
+/// Maximum length of a decimal.
 const DECIMAL_BYTES: usize = 64;
 
-/// A decimal number as its digits: exact, however many there are.
+/// A decimal number kept as digit strings, so that comparisons are exact at any precision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Decimal<'a> {
     is_negative: bool,
@@ -22,7 +22,8 @@ pub(crate) struct Decimal<'a> {
 }
 
 impl<'a> Decimal<'a> {
-    /// Reads `-12.50`: a sign or none, digits, a fraction or none. No exponent.
+    /// Parses a number such as `-12.50`: an optional sign, digits and an optional fraction. Exponents are not
+    /// supported.
     pub(crate) fn parse(text: &'a str) -> Option<Self> {
         let (is_negative, digits) = match text.strip_prefix('-') {
             Some(digits) => (true, digits),
@@ -40,7 +41,7 @@ impl<'a> Decimal<'a> {
 
     fn magnitude(&self, other: &Self) -> Ordering {
         let whole = self.whole.len().cmp(&other.whole.len()).then_with(|| self.whole.cmp(other.whole));
-        // A longer fraction with the same start is greater: it does not end with zeros.
+        // Fractions have no trailing zeros, so lexicographic order is numeric order.
         whole.then_with(|| self.fraction.cmp(other.fraction))
     }
 }
@@ -62,8 +63,8 @@ impl PartialOrd for Decimal<'_> {
     }
 }
 
-/// Reads a moment: whole seconds since 1970, or ISO 8601 as `2026-01-01`, `2026-01-01T12:00Z`,
-/// `2026-01-01T12:00:00.5+02:00`. A day is its beginning, and what names no offset is in UTC.
+/// Parses a timestamp: whole seconds since the Unix epoch, or ISO 8601 such as `2026-01-01`, `2026-01-01T12:00Z` or
+/// `2026-01-01T12:00:00.5+02:00`. The time defaults to midnight and the offset to UTC.
 pub(crate) fn moment(text: &str) -> Option<Timestamp> {
     let digits = text.strip_prefix('-').unwrap_or(text);
     if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -85,7 +86,7 @@ pub(crate) fn moment(text: &str) -> Option<Timestamp> {
     offset.to_timestamp(date.to_datetime(time)).ok()
 }
 
-/// Parts of a split text, without an allocation; the fourth only tells that there are too many.
+/// The parts of a split string, collected without allocating. The fourth slot only detects excess parts.
 struct Few<'a>([Option<&'a str>; 4]);
 
 impl<'a> FromIterator<&'a str> for Few<'a> {
@@ -100,7 +101,7 @@ fn fixed(digits: &str, count: usize) -> Option<i16> {
     if fits { digits.parse().ok() } else { None }
 }
 
-/// Divides a time of day from its offset.
+/// Splits a time of day from its UTC offset.
 fn offset(clock: &str) -> Option<(&str, Offset)> {
     if let Some(clock) = clock.strip_suffix('Z') {
         return Some((clock, Offset::UTC));
@@ -117,7 +118,7 @@ fn offset(clock: &str) -> Option<(&str, Offset)> {
     Offset::from_seconds(seconds).ok().map(|offset| (clock, offset))
 }
 
-/// Reads `12:00`, `12:00:00` or `12:00:00.123456789`.
+/// Parses `12:00`, `12:00:00` or `12:00:00.123456789`.
 fn time(clock: &str) -> Option<Time> {
     let (clock, fraction) = clock.split_once('.').map_or((clock, None), |(clock, fraction)| (clock, Some(fraction)));
     let (hour, minute, second) = match (clock.split(':').collect::<Few>().0, fraction) {
@@ -133,7 +134,7 @@ fn time(clock: &str) -> Option<Time> {
     Time::new(small(hour)?, small(minute)?, small(second)?, nanosecond).ok()
 }
 
-/// The digits behind the point of a second: one to nine.
+/// Parses one to nine fractional digits of a second.
 fn nanoseconds(digits: &str) -> Option<i32> {
     let is_fraction = (1..=9).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_digit());
     if !is_fraction {
@@ -143,7 +144,7 @@ fn nanoseconds(digits: &str) -> Option<i32> {
     digits.parse::<i32>().ok().map(|number| number * 10_i32.pow(missing))
 }
 
-/// Reads an address or a network. IPv4 in the clothes of IPv6 is IPv4.
+/// Parses an IP address or CIDR network. IPv4-mapped IPv6 is converted to IPv4.
 pub(crate) fn network(text: &str) -> Option<IpNet> {
     if let Ok(address) = text.parse() {
         return Some(plain(address).into());
@@ -154,7 +155,7 @@ pub(crate) fn network(text: &str) -> Option<IpNet> {
     }
 }
 
-/// Reads an address, as [`network`] does.
+/// Parses an IP address, normalizing it as [`network`] does.
 pub(crate) fn address(text: &str) -> Option<IpAddr> {
     text.parse().ok().map(plain)
 }
@@ -163,7 +164,7 @@ fn plain(address: IpAddr) -> IpAddr {
     address.to_canonical()
 }
 
-/// Number of leading bits that mark an IPv6 address as an IPv4 one.
+/// Length of the IPv4-mapped IPv6 prefix.
 const MAPPED_BITS: u8 = 96;
 
 fn plain_network(net: Ipv6Net) -> IpNet {

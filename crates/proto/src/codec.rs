@@ -1,5 +1,5 @@
-//! The codec of all services: prost's own, except that a request with too many entries is refused before a message is
-//! made of it.
+//! The gRPC codec used by all services: the prost codec, plus a check that rejects requests with too many list entries
+//! before they are decoded.
 
 use std::marker::PhantomData;
 
@@ -11,7 +11,7 @@ use types::limits;
 
 use crate::must_be_bounded;
 
-/// Encodes messages of one type and decodes those of another. Generated code names it.
+/// Encodes `T` and decodes `U`. Referenced by the generated code.
 #[derive(Debug)]
 pub(crate) struct BoundedCodec<T, U>(PhantomData<(T, U)>);
 
@@ -40,7 +40,7 @@ where
     }
 }
 
-/// Decodes messages whose lists are not too long.
+/// A decoder that enforces the limit on list entries.
 #[derive(Debug)]
 pub(crate) struct BoundedDecoder<U>(ProstDecoder<U>);
 
@@ -49,7 +49,7 @@ impl<U: Message + Name + Default> Decoder for BoundedDecoder<U> {
     type Error = Status;
 
     fn decode(&mut self, bytes: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        // tonic hands over the whole message in one piece.
+        // tonic passes the whole message as one contiguous chunk.
         let message = prost::bytes::Buf::chunk(bytes);
         if message.len() > limits::REQUEST_ENTRIES {
             must_be_bounded(&U::full_name(), message)?;

@@ -1,6 +1,7 @@
-//! The wire: generated messages and services of `proto/`, and their conversions to [`types`].
+//! The wire protocol: messages and services generated from `proto/`, and their conversions to and from [`types`].
 //!
-//! Light enough for a service to link. What is written to disk is another schema and lives in `storage`.
+//! This crate is kept small so that applications can link it. The on-disk format is a separate schema, defined in the
+//! `storage` crate.
 
 pub use prost;
 pub use prost_types;
@@ -22,7 +23,6 @@ macro_rules! packages {
     ($($name:ident: $package:literal;)+) => {$(
         #[doc = concat!("`", $package, "`.")]
         pub mod $name {
-            /// Version 1.
             #[allow(
                 missing_debug_implementations,
                 missing_docs,
@@ -53,16 +53,17 @@ packages! {
     raft: "conclave.raft.v1";
 }
 
-/// The declarations of all services for clients and rotators, a `google.protobuf.FileDescriptorSet`.
+/// An encoded `google.protobuf.FileDescriptorSet` describing all client and rotator services.
 pub const DECLARATIONS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/declarations.bin"));
 
-/// The metadata key that names the region of a call.
+/// Metadata key for the region of a request.
 pub const REGION_METADATA: &str = "conclave-region";
 
-/// The metadata key of the token of a session, on connections with the certificate that it was begun with.
+/// Metadata key for the session token. The token is valid only on connections that use the certificate the session was
+/// created with.
 pub const SESSION_TOKEN_METADATA: &str = "conclave-session-token";
 
-/// The metadata key under which an answer, good or bad, carries the id of its request.
+/// Metadata key for the request ID, present in both successful and error responses.
 pub const REQUEST_ID_METADATA: &str = "conclave-request-id";
 
 /// The domain of `google.rpc.ErrorInfo` in error details.

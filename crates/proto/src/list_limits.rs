@@ -1,12 +1,12 @@
-//! The number of entries in the lists of a request, counted in its bytes: an entry of two bytes can become one of a
-//! hundred in memory.
+//! Limits the number of list entries in a request by scanning its encoded bytes. An entry that takes two bytes on the
+//! wire can take a hundred once decoded.
 
 use tonic::Status;
 use types::limits;
 
 include!(concat!(env!("OUT_DIR"), "/lists.rs"));
 
-/// A type of message with its fields that are lists or messages.
+/// A message type and those of its fields that are repeated or are messages themselves.
 struct Shape {
     name: &'static str,
     fields: &'static [Field],
@@ -15,26 +15,22 @@ struct Shape {
 struct Field {
     number: u64,
     entries: Entries,
-    /// The position of its type among [`SHAPES`], if that has such fields too.
+    /// Index of the field's type in [`SHAPES`], if that type also has such fields.
     inside: Option<usize>,
 }
 
-/// The entries that each occurrence of a field adds.
+/// How many entries one occurrence of a field adds.
 #[derive(Clone, Copy)]
 enum Entries {
-    /// None: it is no list.
+    /// The field is not repeated.
     None,
-    /// One.
     One,
-    /// One for each byte at most: a list of numbers stands in one piece.
+    /// A packed list of numbers: at most one entry per byte.
     Packed,
 }
 
-/// Refuses a request whose lists and maps have too many entries together, before anything is made of it. `name` is that
-/// of its message, with the package. Answers, and messages between nodes, have bounds of their own.
-///
-/// # Errors
-/// InvalidArgument.
+/// Rejects an encoded request with `InvalidArgument` if its lists and maps together have too many entries. `name` is
+/// the fully qualified message name. Responses and peer messages have their own limits.
 pub fn must_be_bounded(name: &str, message: &[u8]) -> Result<(), Status> {
     if are_within(name, message, limits::REQUEST_ENTRIES) {
         return Ok(());
@@ -43,9 +39,9 @@ pub fn must_be_bounded(name: &str, message: &[u8]) -> Result<(), Status> {
     Err(Status::invalid_argument(text))
 }
 
-/// Bytes that are no message are counted up to where they break off: no decoder makes more of them.
+/// Malformed input is counted up to the first invalid byte, since a decoder stops there too.
 fn are_within(name: &str, message: &[u8], most: usize) -> bool {
-    // No entry takes less than a byte.
+    // Every entry takes at least one byte.
     if message.len() <= most || !name.ends_with("Request") {
         return true;
     }
@@ -75,8 +71,8 @@ fn has_room(position: usize, mut message: &[u8], left: &mut usize) -> bool {
     true
 }
 
-/// The number and the content of the first field, and the bytes after it; `None` if there is none. Fields inside
-/// a group count like the others: the API has no groups, and decoders skip them.
+/// Returns the number and content of the first field, and the remaining bytes. Fields inside a group are counted like
+/// any others: the API has no groups, and decoders skip them.
 fn field(message: &[u8]) -> Option<(u64, &[u8], &[u8])> {
     let (key, rest) = varint(message)?;
     let length = match key & 7 {
@@ -150,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_long_text_is_no_list_and_an_answer_may_be_long() {
-        // As bytes of a message, these are fields with lists of their own.
+        // Parsed as a message, these bytes would be repeated fields.
         let mut request = CreateSecretRequest::default();
         request.secret_string = Some(String::from_utf8([0x3a, 0x00].repeat(10_000)).unwrap());
         assert!(fits(&request));
@@ -165,7 +161,7 @@ mod tests {
             are_within(&CreateSecretRequest::full_name(), &[before, many.as_slice(), after].concat(), MOST)
         };
         assert!(!with(&[], &[0xff]) && !with(&[0xfb, 0x01], &[0xfc, 0x01]) && !with(&[0xf8, 0x01, 0x05], &[]));
-        // Nothing behind the break is decoded.
+        // Nothing after the malformed bytes is decoded.
         assert!(with(&[0x0f], &[]) && with(&[0xff; 11], &[]) && with(&[0x0a, 0xff, 0xff, 0x7f], &[]));
     }
 

@@ -1,12 +1,11 @@
-//! Methods, as clients call them.
+//! Maps request types to their gRPC methods, for use by clients.
 
 use prost::Message;
 
-/// The request of a method that has one request and one answer.
+/// The request message of a unary RPC.
 pub trait Method: Message + 'static {
-    /// The message that answers it.
     type Response: Message + Default;
-    /// The path that it is sent to: `/package.Service/Method`.
+    /// The request path, `/package.Service/Method`.
     const PATH: &'static str;
 }
 

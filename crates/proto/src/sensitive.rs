@@ -1,6 +1,7 @@
-//! Messages with a value in the clear print their name only, and zero the value when they are dropped.
+//! Redaction and zeroization of messages that carry plaintext secrets. They print only their type name and zeroize the
+//! secret on drop.
 //!
-//! Buffers of the encoder and of the network are out of reach here.
+//! This does not cover encoder or network buffers.
 
 use zeroize::Zeroize;
 

@@ -1,18 +1,17 @@
-//! `google.protobuf.Timestamp` and log time.
+//! Conversions between `google.protobuf.Timestamp` and log time.
 
 use types::Timestamp;
 
 const MS_PER_SECOND: u64 = 1_000;
 const NANOS_PER_MS: i32 = 1_000_000;
 
-/// Writes a log time on the wire.
 pub fn to_wire_time(time: Timestamp) -> prost_types::Timestamp {
     let ms = time.as_millis();
     let nanos = i32::try_from(ms % MS_PER_SECOND).unwrap_or(0) * NANOS_PER_MS;
     prost_types::Timestamp { seconds: i64::try_from(ms / MS_PER_SECOND).unwrap_or(i64::MAX), nanos }
 }
 
-/// Reads a time from the wire; `None` before 1970 or with nanoseconds out of range.
+/// Converts a protobuf timestamp. Returns `None` if it is before 1970 or its nanoseconds are out of range.
 pub fn from_wire_time(time: &prost_types::Timestamp) -> Option<Timestamp> {
     let seconds = u64::try_from(time.seconds).ok()?;
     let ms = u64::try_from(time.nanos / NANOS_PER_MS).ok().filter(|ms| *ms < MS_PER_SECOND)?;

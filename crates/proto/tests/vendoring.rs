@@ -1,4 +1,4 @@
-//! `cargo vendor` copies only the files of a crate's package, so the build script must need no others.
+//! `cargo vendor` copies only the files in a crate's package, so the build script must not depend on any others.
 
 use std::process::Command;
 

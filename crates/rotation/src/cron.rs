@@ -1,4 +1,5 @@
-//! `cron()` as Secrets Manager has it: full hours, no choice of years, and `L`, `#` and names of days.
+//! The `cron()` dialect of Secrets Manager: whole hours only, no year selection, and support for `L`, `#` and day
+//! names.
 
 mod timetable;
 
@@ -10,7 +11,7 @@ use jiff::civil::Date;
 pub use self::timetable::{InvalidTimetable, Timetable};
 use crate::schedule::{Invalid, number};
 
-/// After that many years the calendar is the same again.
+/// The Gregorian calendar repeats after this many years.
 const CALENDAR_YEARS: i64 = 400;
 const DAYS_OF_MONTH: RangeInclusive<u64> = 1..=31;
 const MONTHS: RangeInclusive<u64> = 1..=12;
@@ -19,44 +20,44 @@ const MONTH_NAMES: [&str; 12] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL"
 const DAY_NAMES: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 const EPOCH: Date = jiff::civil::date(1970, 1, 1);
 
-/// The inside of a cron expression.
+/// A parsed cron expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Cron {
     first_hour: u64,
-    /// Increments begin again each day.
+    /// The hour increment. It restarts each day.
     every_hours: Option<u64>,
     days: Days,
     months: Set,
 }
 
-/// Numbers below 64.
+/// A bit set of numbers below 64.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Set(u64);
 
-/// The days of a month: those that any of these names.
+/// The matching days of a month: the union of all fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Days {
     of_month: Set,
     last_of_month: bool,
     of_week: Set,
-    /// Days of the week for which only the last one of the month counts.
+    /// Days of the week that match only on their last occurrence in the month.
     last_of_week: Set,
-    /// `day * 8 + n` for the n-th such day of the month.
+    /// `day * 8 + n` for the n-th occurrence of a day of the week in the month.
     nth_of_week: Set,
 }
 
-/// A day that the calendar knows.
+/// A date within the supported calendar range.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Day(Date);
 
 impl Day {
-    /// The day that is so many after 1970-01-01.
+    /// Returns the date `days` days after 1970-01-01.
     pub(crate) fn of(days: u64) -> Option<Self> {
         let span = Span::new().try_days(i64::try_from(days).ok()?).ok()?;
         EPOCH.checked_add(span).ok().map(Self)
     }
 
-    /// The number of the day: days after 1970-01-01.
+    /// Returns the number of days since 1970-01-01.
     fn number(self) -> Option<u64> {
         let span = self.0.since(EPOCH).ok()?;
         u64::try_from(span.get_days()).ok()
@@ -86,10 +87,10 @@ impl Days {
 }
 
 impl Cron {
-    /// Reads the six fields.
+    /// Parses the six fields.
     ///
     /// # Errors
-    /// What is wrong with the first field that is.
+    /// Reports the first invalid field.
     pub(crate) fn parse(fields: &str) -> Result<Self, Invalid> {
         let fields: Vec<&str> = fields.split_ascii_whitespace().collect();
         let [minutes, hours, day_of_month, month, day_of_week, year] = fields.as_slice() else {
@@ -112,20 +113,20 @@ impl Cron {
         cron.next_day(0).map(|_| cron).ok_or(Invalid::Never)
     }
 
-    /// The hours of a day at which windows start.
+    /// Returns the hours of the day at which windows start.
     pub(crate) fn hours(&self) -> impl Iterator<Item = u64> {
         let step = self.every_hours.unwrap_or(24);
         (self.first_hour..24).step_by(usize::try_from(step).unwrap_or(24))
     }
 
-    /// Hours that every window has before its day ends or the next one starts.
+    /// Returns the longest window, in hours, that never reaches past midnight or into the next window.
     pub(crate) fn room(&self) -> u64 {
         let last = self.hours().last().unwrap_or(self.first_hour);
         let rest_of_day = 24 - last;
         if last == self.first_hour { rest_of_day } else { rest_of_day.min(self.every_hours.unwrap_or(rest_of_day)) }
     }
 
-    /// Returns whether the expression names hours rather than days.
+    /// Returns whether the expression has an hour increment.
     pub(crate) const fn is_in_hours(&self) -> bool {
         self.every_hours.is_some()
     }
@@ -134,7 +135,7 @@ impl Cron {
         self.months.contains(unsigned(date.month())) && self.days.contains(date)
     }
 
-    /// The first day from `from` on that matches, both counted from 1970-01-01.
+    /// Returns the first matching day on or after `from`, both in days since 1970-01-01.
     pub(crate) fn next_day(&self, from: u64) -> Option<u64> {
         let mut day = Day::of(from)?;
         let end = day.0.checked_add(Span::new().years(CALENDAR_YEARS)).unwrap_or(Date::MAX);
@@ -154,7 +155,7 @@ fn unsigned(number: i8) -> u64 {
     u64::try_from(number).unwrap_or_default()
 }
 
-/// The first hour and the increment.
+/// Parses the hours field into the first hour and the increment.
 fn parse_hours(field: &str) -> Option<(u64, Option<u64>)> {
     let hour = |text| number(text).filter(|hour| *hour < 24);
     let Some((first, step)) = field.split_once('/') else { return Some((hour(field)?, None)) };
@@ -167,7 +168,7 @@ fn parse_days_of_month(field: &str) -> Option<Days> {
     for item in field.split(',') {
         match item.strip_suffix(['L', 'l']) {
             Some("") => days.last_of_month = true,
-            // "The last Friday" is a day of the month too.
+            // "The last Friday" is also accepted in the day-of-month field.
             Some(day) => days.last_of_week.insert(named(day, &DAY_NAMES)?),
             None => parse_item(item, DAYS_OF_MONTH, &[], &mut days.of_month)?,
         }
@@ -180,7 +181,7 @@ fn parse_days_of_week(field: &str) -> Option<Days> {
     let day = |text| one_of(text, DAYS_OF_WEEK, &DAY_NAMES);
     for item in field.split(',') {
         if let Some(last) = item.strip_suffix(['L', 'l']) {
-            // By itself it is the last day of the week.
+            // A bare `L` is the last day of the week.
             if last.is_empty() { days.of_week.insert(7) } else { days.last_of_week.insert(day(last)?) }
         } else if let Some((name, nth)) = item.split_once('#') {
             let nth = number(nth).filter(|nth| (1..=5).contains(nth))?;
@@ -200,7 +201,7 @@ fn parse_months(field: &str) -> Option<Set> {
     Some(months)
 }
 
-/// `*`, `a`, `a-b`, `/n`, and with an increment `*/n`, `a/n` and `a-b/n`.
+/// Parses `*`, `a`, `a-b`, `/n`, `*/n`, `a/n` or `a-b/n` into `set`.
 fn parse_item(item: &str, range: RangeInclusive<u64>, names: &[&str], set: &mut Set) -> Option<()> {
     let (span, step) = match item.split_once('/') {
         Some((span, step)) => (span, Some(number(step).filter(|step| *step > 0 && range.contains(step))?)),
@@ -221,7 +222,7 @@ fn parse_item(item: &str, range: RangeInclusive<u64>, names: &[&str], set: &mut 
     Some(())
 }
 
-/// A number of the range, or a name that stands for one; the first name for 1.
+/// Parses a number in `range`, or a name. The first name stands for 1.
 fn one_of(text: &str, range: RangeInclusive<u64>, names: &[&str]) -> Option<u64> {
     number(text).filter(|number| range.contains(number)).or_else(|| named(text, names))
 }

@@ -1,19 +1,18 @@
-//! The time when secrets are rotated: `rate()` and `cron()` in the dialect of AWS Secrets Manager, and the windows that
-//! they give.
+//! Rotation scheduling: the `rate()` and `cron()` expressions of AWS Secrets Manager and their rotation windows.
 //!
-//! A [`Schedule`] is read from the members of `RotationRules` and answers two questions: which [`Window`] comes next
-//! after a moment, and how many days away it is. Both are functions of the rules and the moment alone. So the date of
-//! the next rotation is computed and never stored, and no node can hold another date.
+//! A [`Schedule`] is parsed from `RotationRules`. It computes the next [`Window`] after a given time, and how many days
+//! away that is. Both are pure functions of the rules and the time, so the next rotation date is never stored and nodes
+//! cannot disagree on it.
 //!
-//! A [`Planner`] knows all secrets that rotate and says which of them to take up now: none before its window, no more
-//! at once than allowed, and not all of them in the first second. [`Retries`] say when a failed step is tried again.
+//! A [`Planner`] tracks all rotating secrets and decides which to start now. It starts none before its window, enforces
+//! concurrency limits, and spreads the starts over time. [`Retries`] defines when a failed step is retried.
 //!
 //! A [`Timetable`] is a cron expression without the limits of Secrets Manager. Backup schedules use it.
 //!
-//! What is deliberately not here: a clock (the moment is an argument), the progress of a secret's rotation (`state`),
-//! the choice of the rotator (`service`), and the steps themselves (`rotators`, behind the port).
+//! This crate deliberately has no clock: the time is an argument. Rotation progress is kept in `state`, the rotator is
+//! chosen in `service`, and the steps are implemented in `rotators`.
 
-#![warn(missing_docs, clippy::iter_over_hash_type, clippy::float_arithmetic, clippy::indexing_slicing)]
+#![warn(clippy::iter_over_hash_type, clippy::float_arithmetic, clippy::indexing_slicing)]
 
 mod cron;
 mod planner;

@@ -1,7 +1,7 @@
-//! The planner: it chooses the rotations to take up at a moment.
+//! The rotation planner, which decides which rotations to start at a given time.
 //!
-//! The moment of a rotation is computed too. The number of the secret and the start of the window give a place in the
-//! first quarter of the window, the same on every node. The rest of the window is left for further tries.
+//! Start times are computed rather than stored. A hash of the secret's ID and the window's start selects a point in the
+//! first quarter of the window, identically on every node. The rest of the window is left for retries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,30 +11,30 @@ use types::Timestamp;
 
 use crate::schedule::{Schedule, Window};
 
-/// Rotations begin in the first part of their window, one in so many, so that the rest is left for further tries.
+/// Rotations start in the first `1 / SPREAD_OVER` of their window, leaving the rest for retries.
 const SPREAD_OVER: u64 = 4;
 
 /// The queue in which a rotation waits.
 ///
-/// Rotations that were interrupted halfway go on at once. The other queues take turns, so that none keeps another
-/// waiting for ever: neither the tries of a thousand secrets whose database is away, nor windows that may not begin
-/// while the clocks differ.
+/// Interrupted rotations resume immediately. The other queues are served round-robin so that none can starve another,
+/// whether with retries for a thousand secrets whose database is down, or with windows that cannot start because of
+/// clock skew.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Turn {
-    /// The service behind the secret may have the new value, while applications get the old one. Nothing has failed: a
-    /// former leader was at it, or a person wants it rolled back.
+    /// The target service may already have the new value while applications still get the old one. No step has failed:
+    /// a former leader was running the rotation, or a user requested a rollback.
     Interrupted,
-    /// The same after a failure.
+    /// Like `Interrupted`, but after a failure.
     HalfDone,
-    /// A rotation that a person has asked for, and that has changed nothing yet.
+    /// A rotation that a user requested and that has not changed anything yet.
     AskedFor,
-    /// A rotation whose window has come.
+    /// A rotation whose window has opened.
     #[default]
     Scheduled,
 }
 
 impl Turn {
-    /// Number of other queues that are served before this one, if the last turn was that of `last`.
+    /// Returns this queue's round-robin rank, given the queue that was served last. Lower ranks are served first.
     const fn after(self, last: Self) -> u8 {
         match self {
             Self::Interrupted => 0,
@@ -43,71 +43,68 @@ impl Turn {
     }
 }
 
-/// The progress of a secret's last rotation.
+/// The status of a secret's latest rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// There is nothing to go on with.
+    /// There is nothing to resume.
     Ended,
-    /// The rotation has failed at that moment, and the next window takes it up again.
+    /// The rotation failed at this time. The next window retries it.
     Failed(Timestamp),
-    /// The rotation is under way, or has to go on though it has failed. Its next step is not tried before that moment.
+    /// The rotation is in progress, or must continue despite a failure. Its next step does not run before this time.
     UnderWay(Turn, Timestamp),
 }
 
-/// The facts about a secret that a planner needs.
+/// The planner's view of a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The schedule; absent if the secret does not rotate by itself.
+    /// `None` if the secret does not rotate automatically.
     pub schedule: Option<Arc<Schedule>>,
-    /// The moment that its windows are counted from.
+    /// The time from which its windows are computed.
     pub counted_from: Timestamp,
-    /// Of its last rotation.
     pub progress: Progress,
-    /// The rotator, whose steps at once are bounded.
+    /// The rotator whose concurrency limit applies.
     pub rotator: Arc<str>,
 }
 
-/// Limits on the rotations at once.
+/// Limits on concurrent rotations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// By all rotators together.
+    /// Maximum number of running rotations, across all rotators.
     pub at_once: usize,
-    /// Rotations that may be taken up now, besides those that were interrupted.
+    /// Maximum number of rotations to start now, not counting interrupted ones.
     pub taken_up: usize,
 }
 
-/// A rotation that is to be taken up.
+/// A rotation to start or resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Task {
-    /// The number of the secret.
     pub secret: u64,
-    /// The window that it begins in; absent when it goes on.
+    /// The window in which the rotation starts, or `None` if it resumes.
     pub window: Option<Window>,
 }
 
-/// Secrets of one rotator that have the same turn.
+/// Identifies a queue by class and rotator.
 type Queue = (Turn, Arc<str>);
 
-/// All secrets that rotate. What was planned counts as running until [`Planner::finished`] is told of it.
+/// Tracks all rotating secrets. A planned rotation counts as running until [`Planner::finished`] is called for it.
 ///
-/// A turn costs as much as it plans, however many secrets are known.
+/// The cost of planning depends on the number of rotations planned, not on the number of secrets.
 #[derive(Debug, Default)]
 pub struct Planner {
     entries: BTreeMap<u64, Entry>,
-    /// For each turn and rotator, the moments at which to look at its secrets. They are never too late, but may be too
-    /// early.
+    /// For each queue, the times at which to check its secrets. They may be early but are never late.
     waiting: BTreeMap<Queue, BTreeSet<(Timestamp, u64)>>,
-    /// The place of each secret there.
+    /// Each secret's position in `waiting`.
     places: BTreeMap<u64, (Queue, Timestamp)>,
-    /// The queue that had the last turn.
+    /// The queue class that was served last.
     last: Turn,
-    /// With the rotator that carries them out.
+    /// Running rotations, with their rotators.
     running: BTreeMap<u64, Arc<str>>,
     busy: BTreeMap<Arc<str>, usize>,
 }
 
 impl Planner {
-    /// Takes note of what is now known of a secret; nothing if it rotates no more.
+    /// Updates a secret's entry. `None` removes a secret that no longer rotates.
     pub fn set(&mut self, secret: u64, entry: Option<Entry>, now: Timestamp) {
         match entry {
             Some(entry) => self.entries.insert(secret, entry),
@@ -116,7 +113,7 @@ impl Planner {
         self.place(secret, now);
     }
 
-    /// Returns the rotations to take up now. `at_once` says how many secrets a rotator may be busy with.
+    /// Returns the rotations to start now. `at_once` returns a rotator's concurrency limit.
     pub fn plan(&mut self, now: Timestamp, bounds: Bounds, at_once: impl Fn(&str) -> usize) -> Vec<Task> {
         let mut tasks = Vec::new();
         let mut room = bounds.taken_up;
@@ -135,7 +132,7 @@ impl Planner {
                         room -= 1;
                     }
                 }
-                // A window has passed meanwhile.
+                // The window has passed since the secret was queued.
                 _ => {
                     self.place(secret, now);
                     debug_assert!(
@@ -148,7 +145,7 @@ impl Planner {
         tasks
     }
 
-    /// Takes note that the rotation of a secret is not running any more.
+    /// Records that a secret's rotation is no longer running.
     pub fn finished(&mut self, secret: u64, now: Timestamp) {
         let Some(rotator) = self.running.remove(&secret) else { return };
         if let Some(count) = self.busy.get_mut(&rotator) {
@@ -160,12 +157,12 @@ impl Planner {
         self.place(secret, now);
     }
 
-    /// Returns whether another rotation is due for which there would be room.
+    /// Returns whether another rotation is due and within the concurrency limits.
     pub fn has_more(&self, now: Timestamp, bounds: Bounds, at_once: impl Fn(&str) -> usize) -> bool {
         self.running.len() < bounds.at_once && self.next_due_in_turn(now, at_once).is_some()
     }
 
-    /// The next secret whose rotator has room: of the queue whose turn it is, the one that has waited longest.
+    /// Returns the next due secret whose rotator has capacity: the longest-waiting one in the next queue to be served.
     fn next_due_in_turn(&self, now: Timestamp, at_once: impl Fn(&str) -> usize) -> Option<(Turn, Timestamp, u64)> {
         let has_room = |rotator: &str| self.busy.get(rotator).copied().unwrap_or(0) < at_once(rotator).max(1);
         let firsts = self.waiting.iter().filter_map(|(queue, waiting)| Some((queue, *waiting.first()?)));
@@ -180,7 +177,7 @@ impl Planner {
         self.running.insert(secret, entry.rotator.clone());
     }
 
-    /// Puts a secret into its queue, unless its rotation is running.
+    /// Queues a secret, unless its rotation is running.
     fn place(&mut self, secret: u64, now: Timestamp) {
         self.unplace(secret);
         let Some(entry) = self.entries.get(&secret).filter(|_| !self.running.contains_key(&secret)) else { return };
@@ -200,7 +197,7 @@ impl Planner {
     }
 }
 
-/// The moment at which a secret is to be taken up, its queue, and the window in which its rotation begins.
+/// Returns a secret's queue, the time at which it is due, and the window in which its rotation starts.
 fn due(secret: u64, entry: &Entry, now: Timestamp) -> Option<(Turn, Timestamp, Option<Window>)> {
     let failed = match entry.progress {
         Progress::UnderWay(turn, not_before) => return Some((turn, not_before, None)),
@@ -211,14 +208,14 @@ fn due(secret: u64, entry: &Entry, now: Timestamp) -> Option<(Turn, Timestamp, O
     Some((Turn::Scheduled, moment_in(secret, window), Some(window)))
 }
 
-/// The moment of a window at which a secret's rotation begins: the same on every node, and another for every secret.
+/// Returns a secret's start time within a window. It differs between secrets but is the same on every node.
 fn moment_in(secret: u64, window: Window) -> Timestamp {
     let (start, end) = (window.start.as_millis(), window.end.as_millis());
     let room = (end.saturating_sub(start) / SPREAD_OVER).max(1);
     Timestamp::from_millis(start + mixed(secret ^ start.rotate_left(32)) % room)
 }
 
-/// The output function of SplitMix64 (Steele, Lea, Flood 2014): neighbours come to lie anywhere.
+/// The output function of SplitMix64 (Steele, Lea, Flood 2014), which scatters consecutive inputs.
 const fn mixed(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -226,10 +223,10 @@ const fn mixed(number: u64) -> u64 {
     number ^ (number >> 31)
 }
 
-/// The pauses between the tries of a failed step.
+/// The backoff schedule for a failed step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retries {
-    /// The pause before each further try. After the last one, the rotation has failed.
+    /// The delay before each retry. The rotation fails once they are exhausted.
     pub pauses: Vec<Duration>,
 }
 
@@ -240,8 +237,8 @@ impl Default for Retries {
 }
 
 impl Retries {
-    /// The moment of the next try of a step that had failed so often before, and has failed again; `None` after the
-    /// last one, or when the window ends before.
+    /// Returns when to retry a step that has just failed, after `failures_before` earlier failures. Returns `None` if
+    /// the retries are exhausted or the window closes first.
     pub fn next_try(&self, failures_before: u32, now: Timestamp, until: Option<Timestamp>) -> Option<Timestamp> {
         let pause = self.pauses.get(usize::try_from(failures_before).ok()?)?;
         let pause_ms = u64::try_from(pause.as_millis()).ok()?;

@@ -1,8 +1,8 @@
-//! Schedules, and the windows that they give. All times are in UTC.
+//! Rotation schedules and their windows. All times are in UTC.
 //!
-//! Rates in hours count from a midnight that does not move: counted from the last rotation, one that was late in its
-//! window would bring the next one too close. A window that passes while nobody can rotate is missed, and the next one
-//! of the schedule counts. A secret that is due every so many days and missed its window is due again each day.
+//! Hourly rates count from a fixed midnight. If they counted from the last rotation, a rotation late in its window
+//! would bring the next one too close. A window that passes while the cluster cannot rotate is skipped in favour of the
+//! next one. With a rate in days, a secret that missed its window is due again every day.
 
 use types::Timestamp;
 
@@ -10,98 +10,87 @@ use crate::cron::{Cron, Day};
 
 const MS_PER_HOUR: u64 = 3_600_000;
 const HOURS_PER_DAY: u64 = 24;
-/// A secret may be rotated as often as this. Source: `RotationRulesType` in the AWS API reference.
+/// The shortest rotation interval. Source: `RotationRulesType` in the AWS API reference.
 const LEAST_HOURS: u64 = 4;
-/// The range of AutomaticallyAfterDays.
+/// The maximum of AutomaticallyAfterDays.
 const MOST_DAYS: u64 = 1_000;
 
-/// The reason why rules are no schedule.
+/// Invalid rotation rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
-    /// Neither of the two kinds of expression.
     #[error(
         "The schedule expression must be of the form rate(Value Unit) or cron(Minutes Hours Day-of-month Month Day-of-week Year)."
     )]
     Expression,
-    /// A rate without a number in range and a unit.
     #[error("The rate must be a number of hours or days, at least 4 hours and at most 1000 days.")]
     Rate,
-    /// A cron expression has not its six fields.
     #[error("A cron expression must have six fields.")]
     Fields,
-    /// Windows start at full hours.
     #[error("The Minutes field must be 0.")]
     Minutes,
-    /// Neither an hour nor an increment.
     #[error("The Hours field must be an hour from 0 to 23, which an increment of at least 4 hours may follow.")]
     Hours,
-    /// Something else than days of the month.
     #[error("The Day-of-month field is not valid.")]
     DayOfMonth,
-    /// Something else than months.
     #[error("The Month field is not valid.")]
     Month,
-    /// Something else than days of the week.
     #[error("The Day-of-week field is not valid.")]
     DayOfWeek,
-    /// Both kinds of days, or none.
     #[error("Exactly one of the Day-of-month and Day-of-week fields must be ?.")]
     TwoKindsOfDays,
-    /// There is no choice of years.
     #[error("The Year field must be *.")]
     Year,
-    /// No day is ever matched.
     #[error("The schedule expression matches no date.")]
     Never,
-    /// The duration is not a number of hours.
     #[error("Duration must be at least 1 hour, at most 24 hour.")]
     Duration,
-    /// The window extends into the next one of a rate, or into the next day.
+    /// The window of a rate extends into the next window or the next day.
     #[error("Duration cannot be greater than Rate in hour.")]
     LongerThanRate,
-    /// The window extends into the next UTC day, or into the next window of the day.
+    /// The window of a cron expression extends into the next window or the next UTC day.
     #[error("Starting hour and duration must be within a day.")]
     PastMidnight,
 }
 
-/// The time in which a rotation is to take place. It is never longer than its UTC day, and its hours are full ones.
+/// The period in which a rotation should run. It consists of whole hours within one UTC day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
-    /// The first moment.
+    /// Inclusive.
     pub start: Timestamp,
-    /// The first moment after it.
+    /// Exclusive.
     pub end: Timestamp,
 }
 
 impl Window {
-    /// The last second of the window, which is how AWS shows NextRotationDate: so it is on the day of the window.
+    /// Returns the last second of the window. AWS reports this as NextRotationDate, so that the date falls on the
+    /// window's day.
     pub const fn last_second(&self) -> Timestamp {
         Timestamp::from_millis(self.end.as_millis().saturating_sub(1_000))
     }
 }
 
-/// The schedule of a secret's rotations.
+/// A secret's rotation schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
     starts: Starts,
-    /// Absent for all that is left of the day.
+    /// The window length. `None` means the rest of the day.
     hours: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Starts {
-    /// At midnight, so many days after the day of the last change of the value.
+    /// At midnight, this many days after the day on which the value last changed.
     EveryDays(u64),
-    /// Counted from a midnight that does not move, or windows would come too close to each other.
+    /// Counted from a fixed midnight, so that windows cannot come too close together.
     EveryHours(u64),
     Cron(Cron),
 }
 
 impl Schedule {
-    /// The schedule of `AutomaticallyAfterDays`.
+    /// Creates the schedule for `AutomaticallyAfterDays`.
     ///
     /// # Errors
-    /// [`Invalid::Rate`] for a number out of range, [`Invalid::Duration`].
+    /// [`Invalid::Rate`] if `days` is out of range, and [`Invalid::Duration`] for an invalid duration.
     pub fn after_days(days: u64, duration: Option<&str>) -> Result<Self, Invalid> {
         if !(1..=MOST_DAYS).contains(&days) {
             return Err(Invalid::Rate);
@@ -109,10 +98,10 @@ impl Schedule {
         Ok(Self { starts: Starts::EveryDays(days), hours: duration.map(duration_hours).transpose()? })
     }
 
-    /// The schedule of a `ScheduleExpression`.
+    /// Parses a `ScheduleExpression`.
     ///
     /// # Errors
-    /// What is wrong with expression, duration, or the two together.
+    /// Fails if the expression or the duration is invalid, or if the duration does not fit the schedule.
     pub fn parse(expression: &str, duration: Option<&str>) -> Result<Self, Invalid> {
         let starts = match (argument_of("rate", expression), argument_of("cron", expression)) {
             (Some(rate), _) => parse_rate(rate)?,
@@ -128,7 +117,7 @@ impl Schedule {
         Ok(Self { starts, hours })
     }
 
-    /// The first window that starts after a moment; none when the calendar ends before it.
+    /// Returns the first window that starts after `after`, or `None` if it is beyond the supported calendar range.
     pub fn next_window(&self, after: Timestamp) -> Option<Window> {
         let start_hour = match &self.starts {
             Starts::EveryDays(days) => (day_of(after) + days).checked_mul(HOURS_PER_DAY)?,
@@ -137,16 +126,16 @@ impl Schedule {
         };
         let rest_of_day = HOURS_PER_DAY - start_hour % HOURS_PER_DAY;
         let end_hour = start_hour.checked_add(self.hours.unwrap_or(rest_of_day))?;
-        // A window that the calendar cannot name is none.
+        // Reject windows beyond the supported calendar range.
         Day::of(end_hour / HOURS_PER_DAY)?;
         let at = |hour: u64| hour.checked_mul(MS_PER_HOUR).map(Timestamp::from_millis);
         Some(Window { start: at(start_hour)?, end: at(end_hour)? })
     }
 
-    /// The window in which a secret is to be rotated next, at the moment `now`: the first one after `counted_from` that
-    /// has not ended. After a rotation that failed, it has to start later than that.
+    /// Returns the window of a secret's next rotation: the first one after `counted_from` that has not closed by `now`.
+    /// After a failed rotation, the window must also start after the failure.
     ///
-    /// A secret that is due every so many days and was not rotated is due again each day from then on.
+    /// With a rate in days, an overdue secret is due again every day.
     pub fn open_window(&self, counted_from: Timestamp, failed: Option<Timestamp>, now: Timestamp) -> Option<Window> {
         let first = self.next_window(counted_from)?;
         let is_open = |window: &Window| window.end > now && failed.is_none_or(|failed| window.start > failed);
@@ -155,7 +144,8 @@ impl Schedule {
         }
         let each_day = Self { starts: Starts::EveryDays(1), hours: self.hours };
         let schedule = if let Starts::EveryDays(_) = &self.starts { &each_day } else { self };
-        // No window is longer than a day, so whichever is open has started since. From there it is a few steps.
+        // No window is longer than a day, so an open one started within the last day. From there the search takes only
+        // a few steps.
         let since = now.as_millis().max(failed.map_or(0, Timestamp::as_millis));
         let since = since.saturating_sub(HOURS_PER_DAY * MS_PER_HOUR + 1).max(first.start.as_millis());
         let mut window = schedule.next_window(Timestamp::from_millis(since))?;
@@ -165,7 +155,8 @@ impl Schedule {
         Some(window)
     }
 
-    /// AutomaticallyAfterDays as it is echoed: the days from a rotation at that moment to the next, 1 to 1000.
+    /// Returns the AutomaticallyAfterDays value to report: the days from a rotation at `after` to the next, clamped to
+    /// 1..=1000.
     pub fn automatically_after_days(&self, after: Timestamp) -> u64 {
         let days = match &self.starts {
             Starts::EveryDays(days) => *days,
@@ -179,11 +170,11 @@ impl Schedule {
 }
 
 impl Starts {
-    /// Hours that every window has before its day ends or the next one starts.
+    /// Returns the longest window, in hours, that never reaches past midnight or into the next window.
     fn room(&self) -> u64 {
         match self {
             Self::EveryDays(_) => HOURS_PER_DAY,
-            // Windows start at all hours of the day that this number divides.
+            // Windows start at every hour of the day that is a multiple of this number.
             Self::EveryHours(hours) => greatest_common_divisor(*hours, HOURS_PER_DAY),
             Self::Cron(cron) => cron.room(),
         }
@@ -198,7 +189,7 @@ impl Starts {
     }
 }
 
-/// The text in the parentheses after `name`.
+/// Extracts `argument` from `name(argument)`.
 fn argument_of<'a>(name: &str, expression: &'a str) -> Option<&'a str> {
     expression.trim().strip_prefix(name)?.strip_prefix('(')?.strip_suffix(')')
 }
@@ -219,13 +210,13 @@ fn duration_hours(duration: &str) -> Result<u64, Invalid> {
     hours.filter(|hours| (1..=HOURS_PER_DAY).contains(hours)).ok_or(Invalid::Duration)
 }
 
-/// A number of digits only.
+/// Parses a number that consists only of digits.
 pub(crate) fn number(text: &str) -> Option<u64> {
     let is_number = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     text.parse().ok().filter(|_| is_number)
 }
 
-/// The first hour after `hour`, both since the epoch, at which the expression starts a window.
+/// Returns the first hour after `hour` at which a window starts, both in hours since the Unix epoch.
 fn next_of(cron: &Cron, hour: u64) -> Option<u64> {
     let today = hour / HOURS_PER_DAY;
     let today_matches = Day::of(today).is_some_and(|day| cron.matches(day));

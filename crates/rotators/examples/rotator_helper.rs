@@ -1,4 +1,4 @@
-//! The process that built-in rotators run in, for tests that have no `conclave` program.
+//! The child process for built-in rotators, for tests that have no `conclave` binary.
 
 use std::process::ExitCode;
 

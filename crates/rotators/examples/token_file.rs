@@ -1,11 +1,12 @@
-//! A rotator of one's own: rotates the token of a program that reads it from a file.
+//! A custom rotator that rotates a token that an application reads from a file.
 //!
 //! ```sh
 //! conclave rotator create token-file --grpc-url http://127.0.0.1:7500
 //! cargo run -p rotators --example token_file -- 127.0.0.1:7500 /run/app/token
 //! ```
-//! The secret is read and written with the identity that `CONCLAVE_CERT` and `CONCLAVE_KEY` name, as by every client.
-//! Give it nothing but this secret.
+//!
+//! Like any client, it reads and writes the secret with the identity in `CONCLAVE_CERT` and `CONCLAVE_KEY`. Grant that
+//! identity access to this secret only.
 #![expect(clippy::print_stdout, reason = "it says when it listens")]
 
 use std::path::PathBuf;
@@ -35,7 +36,7 @@ impl Rotator for TokenFile {
             Step::FinishSecret => self.finish(secret, version).await,
             Step::Unspecified => return Err(Status::invalid_argument("no step is named")),
         };
-        // The message is kept with the secret, for people to read.
+        // Conclave stores the status code with the secret, but not the message.
         done.map(|()| Response::new(RotateResponse {})).map_err(|error| Status::failed_precondition(error.to_string()))
     }
 }
@@ -43,7 +44,7 @@ impl Rotator for TokenFile {
 type Done = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
 impl TokenFile {
-    /// Each step may come again, so it looks first whether there is a value.
+    /// Steps can be repeated, so this first checks whether the version already has a value.
     async fn create(&self, secret: &str, version: &str) -> Done {
         match self.client.get_secret_value(GetSecretValue::new(secret).version_id(version)).await {
             Ok(_) => return Ok(()),
@@ -56,7 +57,7 @@ impl TokenFile {
         Ok(())
     }
 
-    /// Replaces the file as a whole: a reader sees the old token or the new one.
+    /// Replaces the file atomically: a reader sees either the old token or the new one.
     async fn set(&self, secret: &str, version: &str) -> Done {
         let token = self.client.get_secret_value(GetSecretValue::new(secret).version_id(version)).await?;
         let new = self.path.with_extension("new");

@@ -1,4 +1,4 @@
-//! The hosts, users and master secrets that a built-in rotator may use.
+//! Enforces a built-in rotator's allowlist of hosts, users and master secrets.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -10,10 +10,10 @@ use types::{SecretArn, limits};
 use crate::config::{Invalid, Reach};
 use crate::connection::ADDRESSES;
 
-/// The suffix that makes a user's name that of its alternate: the convention of AWS's functions.
+/// The suffix of an alternate user's name, following AWS's functions.
 pub(crate) const CLONE_SUFFIX: &str = "_clone";
 
-/// A [`Reach`] that was read.
+/// A parsed [`Reach`].
 #[derive(Debug)]
 pub(crate) struct Granted {
     hosts: Vec<String>,
@@ -39,7 +39,7 @@ impl Granted {
         }
         let host = |host: &String| if is_host(host) { Ok(canonical(host)) } else { Err(Invalid::Host(host.clone())) };
         let network = |cidr: &String| {
-            // A single address is the network of itself.
+            // A bare address is a single-host network.
             let alone = || cidr.parse::<IpAddr>().map(IpNet::from);
             cidr.parse::<IpNet>().or_else(|_| alone()).map_err(|_| Invalid::Cidr(cidr.clone()))
         };
@@ -55,10 +55,10 @@ impl Granted {
         })
     }
 
-    /// Looks a host up, once, and keeps the addresses that may be connected to.
+    /// Resolves a host once and returns its allowed addresses.
     ///
     /// # Errors
-    /// When there are none.
+    /// Fails if there are none.
     pub(crate) async fn resolve(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Failure> {
         let named = self.allows_name(host);
         if !named && self.networks.is_empty() {
@@ -87,12 +87,12 @@ impl Granted {
     }
 
     fn allows_address(&self, address: IpAddr) -> bool {
-        // Or ::ffff:10.0.0.1 would pass by a network of IPv4, and be refused by it.
+        // Otherwise ::ffff:10.0.0.1 would not match an IPv4 network and would be rejected.
         let address = address.to_canonical();
         self.networks.iter().any(|network| network.contains(&address))
     }
 
-    /// Returns whether a user may be changed: the user itself is allowed, or the one whose alternate it is.
+    /// Checks that the rotator may change a user, either directly or as the alternate of an allowed user.
     pub(crate) fn may_change(&self, user: &str) -> Result<(), Failure> {
         let allowed = |user: &str| self.users.iter().any(|pattern| matches(pattern, user));
         if allowed(user) || user.strip_suffix(CLONE_SUFFIX).is_some_and(allowed) {
@@ -101,7 +101,7 @@ impl Granted {
         Err(Failure::new("the rotator may not change the user that the secret names"))
     }
 
-    /// Returns whether a secret may be used to change other users.
+    /// Checks that the rotator may use a master secret.
     pub(crate) fn may_use(&self, master_secret: &str) -> Result<(), Failure> {
         if self.master_secrets.iter().any(|granted| granted == master_secret) {
             return Ok(());
@@ -110,19 +110,19 @@ impl Granted {
     }
 }
 
-/// A name or an address, or `*.` and the end of names.
+/// Returns whether `host` is a name, an address or a `*.` wildcard.
 fn is_host(host: &str) -> bool {
     let name = host.strip_prefix("*.").unwrap_or(host);
     let known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':');
     !name.is_empty() && name.len() <= 253 && name.chars().all(known)
 }
 
-/// DNS knows no case, and a final dot says only that nothing is to be appended.
+/// Normalizes a host name. DNS is case-insensitive, and a trailing dot only disables search domains.
 fn canonical(host: &str) -> String {
     host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase()
 }
 
-/// Compares with a pattern in which `*` stands for any characters, in a time that is bounded by the product of lengths.
+/// Matches a pattern in which `*` stands for any characters, in time bounded by the product of the lengths.
 fn matches(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(mut rest) = parts.next().and_then(|first| text.strip_prefix(first)) else { return false };
@@ -167,7 +167,7 @@ mod tests {
         for user in ["admin", "admin_clone", "app_clone_clone", "App", "app "] {
             assert!(reach.may_change(user).is_err(), "{user}");
         }
-        // The alternate of `admin` would otherwise be allowed.
+        // Allowing all alternates must not allow `admin` itself.
         assert!(granted(&["db"], &[], &["*_clone"]).unwrap().may_change("admin").is_err());
     }
 
@@ -188,7 +188,7 @@ mod tests {
         for host in ["10.0.0.1", "0.0.0.0", "::", "169.254.169.254", "::ffff:10.0.0.1"] {
             assert!(by_address.resolve(host, 1).await.is_err(), "{host}");
         }
-        // No grant reaches a forbidden address.
+        // A forbidden address stays forbidden even if it is listed.
         let link = granted(&["169.254.169.254"], &["169.254.0.0/16"], &["*"]).unwrap();
         assert!(link.resolve("169.254.169.254", 1).await.is_err());
     }

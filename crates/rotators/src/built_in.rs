@@ -1,10 +1,10 @@
-//! Databases whose users Conclave changes by itself, in the order of AWS's own functions.
+//! Built-in database rotators, which follow the steps of AWS's rotation functions.
 //!
-//! A secret with a `masterarn` has two users that take turns: while `app` is in use, `app_clone` gets the new password,
-//! by the rights of the master secret. Without one there is a single user, which changes its own password.
+//! A secret with a `masterarn` uses the alternating-users strategy: while `app` is in use, the master secret's user
+//! sets a new password for `app_clone`. Without one, a single user changes its own password.
 //!
-//! Each step may come again at any time, also after another one has done half of it, so each begins by looking at what
-//! the database says, and always puts the value of the same version in place.
+//! Any step can be repeated at any time, even after a partial attempt. Each step therefore checks the database first,
+//! and always applies the value of the same version.
 
 mod endpoint;
 mod mongodb;
@@ -35,70 +35,70 @@ use postgres::Postgres;
 
 pub(crate) use mysql::handshake as mysql_login;
 
-/// Characters of a new password, as of AWS's functions.
+/// Length of generated passwords, as in AWS's functions.
 const PASSWORD_CHARS: usize = 32;
 
-/// The beginning of a message about a secret's own test.
+/// The prefix of errors from a secret's test query.
 const TEST_FAILED: &str = "the secret's \"testquery\" has failed";
-/// Time for a secret's own test: the server's limit comes first, and says more.
+/// The client-side timeout for a test query. The server's timeout fires first and gives a better error.
 const TEST_LIMIT: Duration = STATEMENT_LIMIT.saturating_add(Duration::from_secs(1));
 
 const NO_PRIMARY: &str = "the replica set has no primary, which would take the change";
 
-/// The beginning of rustls's errors about certificates.
+/// The prefix of rustls's certificate errors.
 const BAD_CERTIFICATE: &str = "invalid peer certificate";
 const ADVICE: &str = "give the rotator the server's authority with --rotator-ca, or another --tls-mode";
-/// The same where the authority is right.
+/// The advice for a certificate with a trusted issuer but the wrong host name.
 const ADVICE_ON_NAMES: &str = "name a host that the certificate has, or choose --tls-mode verify-ca";
 
 /// The reason why a login failed.
 #[derive(Debug)]
 pub(crate) enum Denied {
-    /// The server has answered, and does not let the user in. The reason need not be the password: servers hide whether
-    /// they know a user, and poolers have codes of their own.
+    /// The server rejected the login. The password is not necessarily wrong: servers hide whether a user exists, and
+    /// connection poolers have their own error codes.
     Refused(String),
-    /// The server was not reached, or cannot be trusted. That says nothing of the login.
+    /// The server is unreachable or untrusted. This says nothing about the credentials.
     Failed(Failure),
-    /// The server takes no changes, and another member of its replica set does, if it has a primary.
+    /// The server does not accept writes. Holds the replica set's primary, if there is one.
     Elsewhere(Option<Member>),
 }
 
-/// The differences between databases.
+/// The database-specific part of a rotator.
 pub(crate) trait Server: fmt::Debug + Send + Sync + 'static {
-    /// A session with a logged-in user.
+    /// An authenticated session.
     type Session: Session;
 
-    /// The values of a secret's `engine` that mean this database.
+    /// The values of a secret's `engine` that select this database.
     const ENGINES: &'static [&'static str];
-    /// Characters that passwords do not have, as of AWS's function for this database.
+    /// Characters excluded from passwords, as in AWS's function for this database.
     const EXCLUDED: &'static str;
 
-    /// The port of a secret that names none.
+    /// Returns the port to use if the secret has none.
     fn default_port(engine: &str) -> u16;
 
-    /// The longest name of a user. A server that cuts a longer one would change another user.
+    /// Returns the maximum length of a user name. A server that truncated a longer name would change a different user.
     fn longest_user(engine: &str) -> usize;
 
-    /// The length of a user's name as the server counts it: in bytes, or in characters.
+    /// Returns the length of a user name as the server counts it, in bytes or characters.
     fn length_of(user: &str) -> usize {
         user.len()
     }
 
-    /// The database that a user belongs to, where two of them may have users of one name.
+    /// Returns the database that a user belongs to, on servers where user names are unique only per database.
     fn users_of(_: &Login) -> &str {
         ""
     }
 
-    /// The servers that a secret names: one, or the members of a replica set.
+    /// Returns the servers that a secret names: a single one, or the members of a replica set.
     ///
     /// # Errors
-    /// When the secret names none in a form that is known.
+    /// Fails if the secret's host has an unsupported format.
     fn members(login: &Login) -> Result<Vec<Member>, Failure> {
         Ok(vec![Member::new(login.host(), login.port().unwrap_or_else(|| Self::default_port(login.engine())))])
     }
 
-    /// Logs in at that address of the login's host. No password is sent in the clear over a connection that others may
-    /// read, or to a server that is not verified, even if the server asks for it.
+    /// Logs in at `address`, a resolved address of the login's host. Never sends a cleartext password over an insecure
+    /// connection or to an unverified server, even if the server requests it.
     fn log_in(
         &self,
         address: SocketAddr,
@@ -107,17 +107,17 @@ pub(crate) trait Server: fmt::Debug + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Self::Session, Denied>> + Send;
 }
 
-/// A session that its server ends after [`crate::SESSION_IDLE_LIMIT`], at the latest while it is used to change
-/// something.
+/// A database session. At least while it makes changes, the server closes it after [`crate::SESSION_IDLE_LIMIT`] of
+/// inactivity.
 pub(crate) trait Session: Send {
-    /// Asks for something harmless, or for what a secret names as its test ([`Login::test_query`]): read-only, for at
-    /// most [`crate::STATEMENT_LIMIT`], and without reading a long answer to its end.
+    /// Runs a trivial query, or the secret's test query ([`Login::test_query`]). The query is read-only and limited to
+    /// [`crate::STATEMENT_LIMIT`], and a large result is not read in full.
     fn try_out(self, query: Option<&str>) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Gives the user who is logged in another password.
+    /// Changes the password of the logged-in user.
     fn change_own(self, to: &Login, store: &dyn Store) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Gives another user its password: makes the user if need be, gives it the rights of `like`, and sets the password
+    /// Sets another user's password. Creates the user if needed, copies the privileges of `like`, and sets the password
     /// last.
     fn change_other(
         self,
@@ -127,7 +127,7 @@ pub(crate) trait Session: Send {
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 }
 
-/// The rotator of a database.
+/// Creates the rotator for a database.
 ///
 /// # Errors
 /// [`Invalid`], as for [`crate::rotator`].
@@ -143,19 +143,19 @@ pub(crate) fn rotator(config: &Config) -> Result<Box<dyn Rotator>, Invalid> {
     })
 }
 
-/// The login that a rotation replaces.
+/// The credentials that a rotation replaces.
 struct Old {
     which: Which,
     login: Login,
 }
 
-/// The steps of a rotation, in any database.
+/// The database-independent implementation of the rotation steps.
 #[derive(Debug)]
 pub(crate) struct BuiltIn<S> {
     server: S,
     granted: Granted,
     authorities: Authorities,
-    /// The least protection of connections. A secret cannot lower it.
+    /// The minimum TLS mode. A secret cannot lower it.
     least: Option<TlsMode>,
 }
 
@@ -174,7 +174,7 @@ impl<S: Server> Rotator for BuiltIn<S> {
 
 impl<S: Server> BuiltIn<S> {
     pub(crate) fn new(server: S, granted: Granted, authorities: Authorities, mode: Option<TlsMode>) -> Self {
-        // An administrator who names authorities wants certificates to be verified.
+        // Configuring a CA implies that certificates should be verified.
         let least = mode.or_else(|| authorities.are_given().then_some(TlsMode::VerifyFull));
         Self { server, granted, authorities, least }
     }
@@ -193,17 +193,17 @@ impl<S: Server> BuiltIn<S> {
         };
         let password = new_password::<S>(store).await?;
         let value = current.with(&user, &password)?;
-        // A value that the other steps would refuse does not become the secret's.
+        // Do not store a value that the later steps would reject.
         self.check(&Login::parse(&value)?)?;
         self.test_before(&current).await?;
         store.put_pending(value).await
     }
 
-    /// Carries out the secret's own test as the present user. A test that fails already would keep the rotation from
-    /// its end.
+    /// Runs the secret's test query as the current user. A query that already fails would keep the rotation from
+    /// finishing.
     async fn test_before(&self, current: &Login) -> Result<(), Failure> {
         let Some(query) = current.test_query() else { return Ok(()) };
-        // The next step tells why a login fails, and tries the version before too.
+        // The next step reports login failures, and also tries the previous version.
         let Ok(session) = self.log_in(current).await else { return Ok(()) };
         session.try_out(Some(query)).await
     }
@@ -215,8 +215,8 @@ impl<S: Server> BuiltIn<S> {
         }
         let current = self.read(store, Which::Current).await?;
         let previous = self.read(store, Which::Previous).await;
-        // Once AWSCURRENT has moved, the step can only come to repair it, by the rights of the version before.
-        // Otherwise that version helps if the server lets it in, and may be anything.
+        // Once AWSCURRENT has moved, this step can only be a repair, which uses the previous version's credentials.
+        // Otherwise the previous version is only a fallback and need not be valid.
         let (old, older) = if current.is(&pending) {
             (Old { which: Which::Previous, login: previous? }, None)
         } else {
@@ -232,11 +232,11 @@ impl<S: Server> BuiltIn<S> {
         let current = self.read(store, Which::Current).await?;
         let is_changed = !current.is(&pending);
         if is_changed && pending.master().is_none() {
-            // A single user has the rights that it had. To fail now would shut out its application.
+            // A single user's privileges have not changed. Failing now would lock out the application.
             return session.try_out(None).await;
         }
         let Err(failure) = session.try_out(Some(query)).await else { return Ok(()) };
-        // If the other user fails too, the test is at fault. A rollback has to come to its end nevertheless.
+        // If the other user fails too, the query itself is broken. A rollback must still be able to finish.
         if is_changed
             && let Ok(other) = self.log_in(&current).await
             && other.try_out(Some(query)).await.is_err()
@@ -246,7 +246,7 @@ impl<S: Server> BuiltIn<S> {
         Err(failure)
     }
 
-    /// Has the database take a login, by the rights of those that it had so far.
+    /// Applies new credentials to the database, using the old ones to authorize the change.
     async fn put_in_place(
         &self,
         new: &Login,
@@ -254,7 +254,8 @@ impl<S: Server> BuiltIn<S> {
         older: Option<&Login>,
         store: &dyn Store,
     ) -> Result<(), Failure> {
-        // Otherwise a caller that may write the new value could have the rotator change any user on any server.
+        // Without this check, anyone who can write the pending value could make the rotator change any user on any
+        // server.
         let before = &old.login;
         let user = if new.master().is_some() { alternate(before.user()) } else { before.user().to_owned() };
         let is_with_old = |login: &Login| login.is_beside::<S>(before) && S::users_of(login) == S::users_of(before);
@@ -280,8 +281,8 @@ impl<S: Server> BuiltIn<S> {
         session.change_other(new, before, store).await
     }
 
-    /// Logs a user in with its old password, or with the one before, which is in force if no rotation came to its end
-    /// since.
+    /// Logs in with the old password. Falls back to the one before, which is still in effect if no rotation has
+    /// completed since.
     async fn log_in_as_before(&self, old: &Old, older: Option<&Login>) -> Result<S::Session, Failure> {
         let denied = match self.log_in(&old.login).await {
             Ok(session) => return Ok(session),
@@ -294,7 +295,8 @@ impl<S: Server> BuiltIn<S> {
         session.map_err(|second| Failure::new(format_args!("{first}; {second}")))
     }
 
-    /// Returns whether the database refuses another password. One that lets everybody in has not been told the new one.
+    /// Returns whether the database rejects a wrong password. If it accepts any password, a successful login does not
+    /// prove that the new one was set.
     async fn asks_for_passwords(&self, login: &Login, store: &dyn Store) -> Result<bool, Failure> {
         let wrong = login.with(login.user(), &new_password::<S>(store).await?)?;
         Ok(!self.logs_in(&Login::parse(&wrong)?).await?)
@@ -309,12 +311,12 @@ impl<S: Server> BuiltIn<S> {
     }
 
     async fn log_in(&self, login: &Login) -> Result<S::Session, Denied> {
-        // An absent mode demands nothing.
+        // `None` orders below every mode, so it imposes no minimum.
         let mode = self.least.max(login.tls_mode().map_err(Denied::Failed)?).unwrap_or(TlsMode::Prefer);
         let tls = Tls { mode, authorities: self.authorities.clone() };
         let named = S::members(login).map_err(Denied::Failed)?;
         let (mut left, mut tried) = (VecDeque::from(named.clone()), Vec::new());
-        // The failure that says most. A member that is down says nothing if another one has answered.
+        // Keep the most informative failure. An unreachable member is irrelevant if another one responded.
         let mut told = (0, Failure::new("the secret names no server"));
         while let Some(member) = left.pop_front().filter(|_| tried.len() < MOST_MEMBERS) {
             if tried.contains(&member) {
@@ -391,7 +393,7 @@ async fn new_password<S: Server>(store: &dyn Store) -> Result<Plaintext, Failure
     store.random_password(PASSWORD_CHARS, S::EXCLUDED).await
 }
 
-/// Names the setting that helps where a certificate cannot be verified.
+/// Appends a configuration hint to a certificate verification failure.
 fn with_advice(failure: Failure) -> Failure {
     if !failure.message.contains(BAD_CERTIFICATE) {
         return failure;
@@ -400,7 +402,7 @@ fn with_advice(failure: Failure) -> Failure {
     Failure::new(format_args!("{failure}: {advice}"))
 }
 
-/// The user that takes turns with this one.
+/// Returns the name of the user that alternates with `user`.
 fn alternate(user: &str) -> String {
     user.strip_suffix(CLONE_SUFFIX).map_or_else(|| format!("{user}{CLONE_SUFFIX}"), str::to_owned)
 }

@@ -1,4 +1,4 @@
-//! The configuration of a rotator, as an administrator gives it.
+//! Rotator configuration, as supplied by an administrator.
 
 use std::time::Duration;
 
@@ -7,109 +7,94 @@ use types::{TlsMode, limits};
 
 use crate::allowlist::Granted;
 
-/// A rotator as it was registered.
+/// The configuration of a registered rotator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The kind of rotator.
     pub kind: Kind,
-    /// The authorities of the other side's certificate, PEM; those of the system if it is absent.
+    /// PEM CA certificates for verifying the server. Defaults to the system trust store.
     pub ca: Option<String>,
-    /// Longest time of a step, whatever an invocation says.
+    /// The step timeout. It caps the timeout of an invocation.
     pub timeout: Duration,
-    /// Number of steps at once. Lambda's runtime interface emulator takes one.
+    /// Maximum number of concurrent steps. Lambda's runtime interface emulator supports only one.
     pub at_once: u32,
 }
 
-/// The kind of a rotator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// This crate.
+    /// A built-in database rotator.
     BuiltIn {
-        /// In which databases.
         database: Database,
         /// The hosts, users and master secrets that it may use.
         reach: Reach,
-        /// The least protection of its connections; a secret can ask for more. Absent, it is all that there is when
-        /// authorities are given, and what the secret says when they are not.
+        /// The minimum TLS mode; a secret can require a stricter one. If unset, it is `verify-full` when a CA is
+        /// configured, and otherwise the secret decides.
         tls_mode: Option<TlsMode>,
     },
-    /// A server that takes the calls of AWS Lambda: a function's container, the runtime interface emulator, a server
-    /// like Lambda.
+    /// A server that implements the AWS Lambda invoke API: a function's container, the runtime interface emulator, or a
+    /// Lambda-compatible server.
     Lambda {
-        /// The address. A URL without a path is the emulator's.
+        /// A URL without a path gets the emulator's default path.
         url: String,
     },
-    /// A service that speaks `conclave.rotator.v1`.
-    Grpc {
-        /// The address.
-        url: String,
-    },
+    /// A service that implements `conclave.rotator.v1`.
+    Grpc { url: String },
 }
 
-/// The databases that are known.
+/// The supported databases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Database {
-    /// PostgreSQL, and Redshift, which speaks its protocol.
+    /// PostgreSQL and the wire-compatible Redshift.
     Postgres,
     /// MySQL and MariaDB.
     MySql,
-    /// MongoDB, and DocumentDB, which speaks its protocol.
+    /// MongoDB and the wire-compatible DocumentDB.
     MongoDb,
 }
 
-/// The hosts, users and master secrets that a built-in rotator may use. A secret says where its database is; only this
-/// says whether the rotator connects there.
+/// The hosts, users and master secrets that a built-in rotator may use. A secret names its database, but only this
+/// allowlist permits the connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reach {
-    /// Hosts by their names as they stand in secrets; `*.db.internal` is every name that ends like that.
+    /// Host names, as written in secrets. `*.db.internal` matches every name with that suffix.
     pub hosts: Vec<String>,
-    /// Hosts by their addresses, in CIDR notation.
+    /// Networks, in CIDR notation.
     pub cidrs: Vec<String>,
-    /// Users that may be changed; `*` stands for any characters. A user's alternate, `NAME_clone`, is allowed with it.
+    /// Users that may be changed. `*` matches any characters. Allowing a user also allows its alternate, `NAME_clone`.
     pub users: Vec<String>,
-    /// ARNs of the secrets with which other users may be changed.
+    /// ARNs of the secrets whose credentials may be used to change other users.
     pub master_secrets: Vec<String>,
 }
 
-/// The fault of a [`Config`].
+/// An invalid [`Config`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Invalid {
-    /// A host that is no name, no address and no pattern of names.
     #[error("{0:?} is not the name of a host, nor *. and the end of one")]
     Host(String),
-    /// A network that is none.
     #[error("{0:?} is not a network in CIDR notation, as 10.1.0.0/16")]
     Cidr(String),
-    /// An empty or overlong pattern of users.
+    /// An empty or overlong user pattern.
     #[error("a pattern of users has 1 to {} characters", limits::ROTATOR_REACH_CHARS)]
     User,
-    /// A master secret that is named by something else than its ARN.
     #[error("{0:?} is not the ARN of a secret")]
     MasterSecret(String),
-    /// Nothing can be reached.
+    /// A required part of the configuration is missing.
     #[error("a built-in rotator needs {0}")]
     Nothing(&'static str),
-    /// More than can be looked through.
     #[error("a rotator has at most {} hosts, networks, users and master secrets, of each", limits::ROTATOR_REACH)]
     TooMany,
-    /// A URL that cannot be called.
     #[error("the URL cannot be called: {0}")]
     Url(&'static str),
-    /// Authorities that cannot be read.
     #[error("the CA is not PEM, or holds no certificate that can be used")]
     Ca,
-    /// The system has no authorities.
     #[error("this system has no certificate authorities, so the rotator needs its own")]
     NoSystemRoots,
-    /// A time that is none for a step.
     #[error(
         "a step may take {} to {} seconds",
         limits::ROTATION_STEP_SECONDS.start(),
         limits::ROTATION_STEP_SECONDS.end()
     )]
     Timeout,
-    /// A number of steps that is none.
     #[error(
         "a rotator carries out {} to {} steps at once",
         limits::ROTATOR_STEPS_AT_ONCE.start(),
@@ -119,7 +104,7 @@ pub enum Invalid {
 }
 
 impl Config {
-    /// The bounds of what all kinds have.
+    /// Validates the configuration against its limits.
     pub(crate) fn check(&self) -> Result<(), Invalid> {
         let (shortest, longest) = limits::ROTATION_STEP_SECONDS.into_inner();
         if self.timeout < Duration::from_secs(shortest) || self.timeout > Duration::from_secs(longest) {
@@ -138,7 +123,7 @@ impl Config {
     }
 }
 
-/// Reads the URL of an endpoint: `http` or `https`, a host, and neither a user nor a query.
+/// Parses an endpoint URL. It must be `http` or `https`, with a host and without user info or a query.
 pub(crate) fn parse_url(url: &str) -> Result<Uri, Invalid> {
     if url.len() > limits::ROTATOR_URL_CHARS {
         return Err(Invalid::Url("it is too long"));

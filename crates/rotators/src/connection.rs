@@ -1,4 +1,4 @@
-//! Connections to databases, functions and services, and the authorities for their certificates.
+//! Outbound connections to databases, functions and services, and their root certificates.
 
 use std::error::Error;
 use std::fmt;
@@ -21,24 +21,24 @@ use tokio_rustls::TlsConnector;
 use crate::config::Invalid;
 use crate::egress::Callees;
 
-/// Time for one connect: name, TCP and TLS.
+/// The timeout for connecting, including DNS, TCP and TLS.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Addresses of one host that are looked at.
+/// Maximum number of resolved addresses considered per host.
 pub(crate) const ADDRESSES: usize = 8;
-/// The reason why no address was called.
+/// The error for a host without any allowed address.
 const NOT_ALLOWED: &str = "nobody may be called at the addresses of this host: they are the link's, a cloud's, those of \
                            the cluster itself, or not among allow_networks and allow_hosts in [rotation]";
 
-/// The reason why a login is given up where others than the server would see the password.
+/// The error for a login that is aborted because it would expose the password.
 pub(crate) const SHOWS_PASSWORD: &str = "the server asks for the password as it is, over a connection on which others \
                                          may read it: let the server have TLS with a certificate that --rotator-ca \
                                          verifies, or choose --tls-mode require";
 
-/// Bytes that a database may say in one session, or in one packet of MySQL.
+/// Maximum bytes received from a database in one session, or in one MySQL packet.
 pub(crate) const ANSWER_BYTES: usize = 1 << 20;
 
-/// A socket that ends after a number of bytes, for drivers that keep everything that comes.
+/// A socket that returns EOF after a byte limit, for drivers that buffer without bound.
 pub(crate) type Metered = Join<Take<OwnedReadHalf>, OwnedWriteHalf>;
 
 pub(crate) fn metered(socket: TcpStream, bytes: usize) -> Metered {
@@ -50,12 +50,12 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
 
-/// The authorities of the other side's certificate.
+/// Root certificates for verifying a server.
 #[derive(Clone)]
 pub(crate) struct Roots(Arc<[CertificateDer<'static>]>);
 
 impl Roots {
-    /// The authorities in the PEM text, or the system's.
+    /// Loads the CAs in the PEM text, or else the system trust store.
     pub(crate) fn read(ca: Option<&str>) -> Result<Self, Invalid> {
         let certificates: Vec<_> = match ca {
             Some(pem) => {
@@ -67,25 +67,25 @@ impl Roots {
                 }
                 read
             }
-            // A system without any can still call what needs no TLS; everything else fails for its certificate.
+            // An empty trust store still allows plaintext endpoints. TLS connections then fail verification.
             None => rustls_native_certs::load_native_certs().certs,
         };
         Ok(Self(certificates.into()))
     }
 
-    /// The authorities as rustls takes them, without those that it cannot read.
+    /// Builds a rustls root store, skipping unparsable certificates.
     pub(crate) fn store(&self) -> RootCertStore {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(self.0.iter().cloned());
         roots
     }
 
-    /// Returns whether a certificate is one of these authorities' own.
+    /// Returns whether this exact certificate is one of the roots.
     pub(crate) fn has(&self, certificate: &CertificateDer<'_>) -> bool {
         self.0.iter().any(|one| one == certificate)
     }
 
-    /// TLS 1.2 and 1.3 with these authorities, for those protocols.
+    /// Builds a TLS 1.2 and 1.3 client configuration with these roots and ALPN protocols.
     pub(crate) fn tls(&self, protocols: &[&[u8]]) -> Result<ClientConfig, Invalid> {
         let builder = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13, &version::TLS12])
@@ -102,14 +102,15 @@ impl fmt::Debug for Roots {
     }
 }
 
-/// The beginning of rustls's message for a certificate that lacks the wanted name.
+/// The prefix of rustls's message for a host name mismatch.
 const WRONG_NAME: &str = "certificate not valid for name";
-/// The same without the names.
+/// The replacement message, which omits the host names.
 pub(crate) const WRONG_HOST: &str = "certificate not valid for this host";
 
-/// An error with its causes, each once: some libraries repeat them, some say nothing without them.
+/// Formats an error and its causes without duplicates. Some libraries repeat their causes, while others are
+/// uninformative without them.
 ///
-/// No name of a host is in it: that may be known from a secret's value alone.
+/// Host names are removed, because they may come from a secret's value.
 pub(crate) fn reason(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -127,12 +128,11 @@ pub(crate) fn reason(error: &dyn Error) -> String {
     text
 }
 
-/// A socket, with TLS or without.
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
-/// Connects to the host of a URL that [`crate::config::parse_url`] has read, over TLS if it says `https`. Only
-/// addresses that `callees` allows are connected to.
+/// Connects to a URL validated by [`crate::config::parse_url`], using TLS for `https`. Uses only addresses that
+/// `callees` allows.
 pub(crate) async fn connect(url: &Uri, tls: &Arc<ClientConfig>, callees: &dyn Callees) -> io::Result<Box<dyn Socket>> {
     let connecting = timeout(CONNECT_TIMEOUT, connect_now(url, tls, callees));
     connecting.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?

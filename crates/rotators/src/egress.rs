@@ -1,7 +1,7 @@
-//! The addresses at which functions and services may be called.
+//! The egress policy for rotation functions and services.
 //!
-//! An administrator names the host, and the call comes from a node. So the host's addresses are looked at for each
-//! connection, which goes to an address that was allowed and to no other.
+//! An administrator chooses the host, but the request originates from a node. Each connection therefore checks the
+//! resolved addresses and uses only allowed ones.
 
 use std::fmt;
 use std::future::Future;
@@ -10,16 +10,16 @@ use std::pin::Pin;
 
 use types::address::is_of_nobody;
 
-/// The choice among the addresses of a host.
+/// A future that yields the allowed addresses of a host.
 pub type Choosing<'a> = Pin<Box<dyn Future<Output = Vec<SocketAddr>> + Send + 'a>>;
 
-/// Decides whom rotators may call.
+/// Decides which addresses rotators may connect to.
 pub trait Callees: fmt::Debug + Send + Sync {
-    /// Picks the addresses that may be called, among those that the look-up of the host has found.
+    /// Filters a host's resolved addresses down to the allowed ones.
     fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> Choosing<'a>;
 }
 
-/// Allows all addresses but the forbidden ones, see [`types::address`].
+/// Allows every address that is not always forbidden, such as link-local and cloud metadata addresses.
 #[derive(Debug)]
 pub(crate) struct Anybody;
 

@@ -1,4 +1,4 @@
-//! People's own services, over `conclave.rotator.v1`.
+//! The client for custom rotators that implement `conclave.rotator.v1`.
 
 use std::io;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::connection::{self, Roots};
 use crate::egress::Callees;
 use crate::lambda::rotation_token;
 
-/// A service at its URL.
+/// A rotator that calls a gRPC service.
 #[derive(Debug)]
 pub(crate) struct Service {
     url: Uri,
@@ -27,7 +27,7 @@ impl Service {
     pub(crate) fn new(url: &str, roots: &Roots, callees: Arc<dyn Callees>) -> Result<Self, Invalid> {
         let url = parse_url(url)?;
         let tls = Arc::new(roots.tls(&[b"h2"])?);
-        // tonic refuses `https` without its own TLS, so it is told another scheme and, apart from that, the real one.
+        // tonic rejects `https` unless it handles TLS itself, so dial `http` and set the real URL as the origin.
         let authority = url.authority().map_or("", |authority| authority.as_str());
         let dialled = Uri::builder().scheme("http").authority(authority).path_and_query("/").build();
         let dialled = dialled.map_err(|_| Invalid::Url("it names no host and port"))?;
@@ -51,7 +51,7 @@ impl Rotator for Service {
         };
         Box::pin(async move {
             let answer = RotatorClient::new(self.channel.clone()).rotate(request).await;
-            // The message of the service may say what it has tried, and belongs into its own log.
+            // Drop the status message, which may reveal what the service tried. It belongs in the service's own log.
             let failed =
                 |status: Status| Failure::new(format_args!("the service at {} answered {:?}", self.url, status.code()));
             answer.map(drop).map_err(failed)

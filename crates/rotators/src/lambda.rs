@@ -1,12 +1,12 @@
-//! Functions that were written for AWS Lambda, unmodified.
+//! Invokes unmodified AWS Lambda rotation functions.
 //!
-//! They run in their own container under Lambda's runtime interface emulator, or in a server that has Lambda's API. The
-//! emulator differs from Lambda: a failed function and one that has timed out are answered with 200 too.
+//! A function runs in its own container under Lambda's runtime interface emulator, or on a server that implements
+//! Lambda's API. Unlike Lambda, the emulator also responds with 200 when a function fails or times out.
 //!
-//! **Answers without a body.** A function that returns nothing answers nothing in some languages (.NET), and has done
-//! its step. Before version 1.15 the emulator answers the same when the function's process has ended. A lost testSecret
-//! would then put a password into force that no server knows. So an empty answer of an emulator counts only after the
-//! emulator has shown that it is newer ([`Function::must_report_ends`]).
+//! **Empty responses.** In some languages (.NET), a function that succeeds without a return value produces an empty
+//! body. Before version 1.15, the emulator responds the same way when the function's process has exited. Mistaking that
+//! for a successful testSecret would activate a password that no server knows. An empty response from an emulator
+//! therefore counts only once the emulator has proved to be newer ([`Function::must_report_ends`]).
 
 use std::sync::Arc;
 
@@ -24,18 +24,18 @@ use crate::config::{Invalid, parse_url};
 use crate::connection::{self, Roots};
 use crate::egress::Callees;
 
-/// The path at which the emulator takes its calls.
+/// The emulator's invocation path.
 const EMULATOR_PATH: &str = "/2015-03-31/functions/function/invocations";
-/// Bytes of an answer. Functions answer `null` to a step, or a short error with its stack.
+/// Maximum response size. Functions return `null`, or a short error with a stack trace.
 const ANSWER_BYTES: usize = 1 << 20;
-/// A header that emulators from version 1.19 on read, and refuse before they call the function, if it is not base64.
+/// Since version 1.19, the emulator rejects a request without invoking the function if this header is not valid base64.
 const CLIENT_CONTEXT: &str = "X-Amz-Client-Context";
-/// The beginning of the answer of the emulator and of Lambda after a timeout.
+/// The prefix of the timeout message of both the emulator and Lambda.
 const TIMED_OUT: &str = "Task timed out after";
-/// Characters of the name of an error's type.
+/// Maximum length of an error type name.
 const TYPE_CHARS: usize = 64;
 
-/// A function at its URL.
+/// A rotator that invokes a Lambda function.
 #[derive(Debug)]
 pub(crate) struct Function {
     url: Uri,
@@ -58,9 +58,9 @@ impl Function {
         }
     }
 
-    /// Makes sure that an emulator would have said so if the function's process had ended.
+    /// Verifies that the emulator is new enough to report that a function's process has exited.
     ///
-    /// A new one refuses the request. An old one calls the function with the same step again, which has to bear that.
+    /// A new emulator rejects the probe. An old one repeats the step, which the function must tolerate.
     async fn must_report_ends(&self, event: &Value) -> Result<(), Failure> {
         let answer = self.send(event, Some((CLIENT_CONTEXT, "?"))).await?;
         if answer.status == StatusCode::INTERNAL_SERVER_ERROR {
@@ -78,7 +78,7 @@ impl Function {
         };
         let socket =
             connection::connect(&self.url, &self.tls, &*self.callees).await.map_err(|error| unreachable(&error))?;
-        // One connection for each call: they are rare, and a step may take minutes.
+        // Use one connection per call. Calls are rare, and a step can take minutes.
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(socket)).await.map_err(|error| unreachable(&error))?;
         let connection = tokio::spawn(connection);
@@ -110,7 +110,6 @@ impl Function {
     }
 }
 
-/// The answer to one call.
 struct Answer {
     status: StatusCode,
     headers: HeaderMap,
@@ -135,17 +134,17 @@ impl Rotator for Function {
     }
 }
 
-/// Names the rotation, the same in all its steps, in the form that AWS's SDKs let a function hand back. It proves
-/// nothing: a function that puts a value is known by its own credentials.
+/// Returns a token that identifies the rotation in all its steps, in a format that AWS's SDKs let a function pass back.
+/// It is not a credential: a function that puts a value authenticates as itself.
 pub(crate) fn rotation_token(invocation: &Invocation) -> String {
     let hash = Sha256::new().chain_update(invocation.secret.as_str()).chain_update([0]);
     hex::encode(hash.chain_update(invocation.token.as_str()).finalize())
 }
 
-/// Reads the result of the step from an answer: success, or an error and its type.
+/// Interprets a response as success or as an error.
 ///
-/// Nothing else of the answer is repeated. A caller who sees why a rotation is stuck may not be allowed to read the
-/// secret, and a function that fails may say what it has tried.
+/// Only the error type is reported. A function's output may reveal what it tried, and callers who can see a rotation
+/// failure may not be allowed to read the secret.
 fn verdict(answer: &Answer) -> Result<(), Failure> {
     let text = String::from_utf8_lossy(&answer.body);
     let said = serde_json::from_str::<Value>(&text).ok();
@@ -167,7 +166,7 @@ fn verdict(answer: &Answer) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns whether a text is the name of an error's type, and not something that the function has read.
+/// Returns whether `text` looks like an error type name, rather than data that the function has read.
 fn is_type(text: &str) -> bool {
     let is_of_runtime = ["Runtime.", "Function.", "Sandbox."].iter().any(|start| text.starts_with(start));
     let is_error = ["Error", "Exception"].iter().any(|end| text.ends_with(end));
@@ -214,7 +213,7 @@ mod tests {
         let mut failed = answered(StatusCode::OK, "null");
         failed.headers.insert("X-Amz-Function-Error", "Unhandled".parse().unwrap());
         assert!(verdict(&failed).is_err());
-        // The emulator when the function's process has ended.
+        // The emulator's response when the function's process has exited.
         let ended = r#"{"errorType":"Runtime.ExitError","errorMessage":"RequestId: 1 Error: Runtime exited"}"#;
         let failure = verdict(&answered(StatusCode::BAD_GATEWAY, ended)).unwrap_err().message;
         assert!(failure.contains("failed with Runtime.ExitError"), "{failure}");

@@ -1,28 +1,25 @@
-//! The rotators: built-in ones for databases, functions written for AWS Lambda, and services of the user's own.
+//! Rotator implementations: built-in database rotators, AWS Lambda functions and custom gRPC services.
 //!
-//! [`rotator`] makes a [`rotation::Rotator`] from a [`Config`]. Keep it for as long as the configuration stands: it
-//! counts the steps under way.
+//! [`rotator`] creates a [`rotation::Rotator`] from a [`Config`]. Reuse it until the configuration changes, because it
+//! tracks the steps in flight.
 //!
-//! Built-in rotators run in processes of their own, since drivers parse whatever a server answers (`child.rs`).
+//! Built-in rotators run in child processes, because database drivers parse untrusted responses.
 //!
-//! What is deliberately not here: when a rotation is due, which step comes next and what is tried again (the engine in
-//! `service`), and the secrets themselves, which are reached through [`rotation::Store`] only.
+//! Scheduling, step order and retries belong to the rotation engine in `service`. Secrets are accessed only through
+//! [`rotation::Store`].
 //!
 //! # Correctness
-//! No database knows which node leads, so a former leader could still write to one. Two rules prevent that:
+//! Databases do not know which node is the leader, so a former leader could still write to one. Two rules prevent that:
 //!
-//! 1. A statement that changes something is sent in a session that ends after [`SESSION_IDLE_LIMIT`] without traffic,
-//!    right after [`rotation::Store::must_lead`] has asked a quorum whether this node leads. A leader that is paused
-//!    between the two wakes to a dead session.
-//! 2. A leader that takes up a step which another node may have begun waits for [`FENCE`] first.
+//! 1. Every modifying statement is sent immediately after [`rotation::Store::must_lead`] has confirmed leadership with
+//!    a quorum, in a session that closes after [`SESSION_IDLE_LIMIT`] of inactivity. A leader that is paused between
+//!    the check and the statement finds its session closed.
+//! 2. A leader waits for [`FENCE`] before it resumes a step that another node may have started.
 //!
-//! The session is ended by the database: by a limit on idle transactions in PostgreSQL, because a limit on sessions
-//! would be passed on to others by a pooler; by a limit on idle sessions in MariaDB and MySQL. MongoDB ends no idle
-//! session, so there the relay lets nothing pass after that time (`relay.rs`), and only a pause between its look at the
-//! clock and the write itself gets through. Redshift has no limit of either kind: there only the question whether the
-//! node leads protects.
-
-#![warn(missing_docs)]
+//! Normally the database closes the session. PostgreSQL uses an idle transaction timeout, because a pooler would leak a
+//! session timeout to other clients. MariaDB and MySQL use an idle session timeout. MongoDB never closes idle sessions,
+//! so the relay stops forwarding after that time; only a pause between its clock check and the write itself goes
+//! undetected. Redshift has neither timeout and is protected only by the leadership check.
 
 mod allowlist;
 mod built_in;
@@ -51,30 +48,28 @@ pub use config::{Config, Database, Invalid, Kind, Reach};
 pub use egress::{Callees, Choosing};
 pub use subprocess::{Helper, helper_main};
 
-/// Time after which a database ends a session without traffic.
+/// Idle time after which a database closes a session.
 pub const SESSION_IDLE_LIMIT: Duration = Duration::from_secs(2);
-/// Longest time of one statement in a database.
+/// The timeout for one database statement.
 pub const STATEMENT_LIMIT: Duration = Duration::from_secs(3);
-/// After this time, nothing that a former leader has begun in a database can take effect any more: the last moment at
-/// which it may send, its statement, and the commit, each to its limit. Two seconds are for the server's own timers.
+/// The time after which nothing that a former leader started in a database can still take effect. It covers the latest
+/// possible send, the statement and the commit, each at its limit, plus two seconds for the server's timers.
 pub const FENCE: Duration = Duration::from_secs(10);
 
-/// Makes a rotator. Must be called inside a tokio runtime.
+/// Creates a rotator. Must be called within a Tokio runtime.
 ///
-/// A built-in one runs in processes of `helper`; without one, it runs in this process, as is right where no keys are.
+/// A built-in rotator runs in child processes started with `helper`. Without one it runs in this process, which is
+/// appropriate only if the process holds no keys.
 ///
 /// # Errors
-/// [`Invalid`] says what is wrong in the configuration, in words for whoever wrote it.
+/// Returns [`Invalid`], with a user-facing message, if the configuration is invalid.
 pub fn rotator(config: &Config, helper: Option<&Helper>) -> Result<Arc<dyn Rotator>, Invalid> {
     let anybody: Arc<dyn Callees> = Arc::new(Anybody);
     rotator_calling(config, helper, &anybody)
 }
 
-/// The same for a node that may not call every address: functions and services are called at the addresses that
-/// `callees` allows. A built-in rotator has its own list, see [`Reach`].
-///
-/// # Errors
-/// As for [`rotator`].
+/// Like [`rotator`], but functions and services are called only at addresses that `callees` allows. A built-in rotator
+/// uses its own [`Reach`] instead.
 pub fn rotator_calling(
     config: &Config,
     helper: Option<&Helper>,
@@ -85,7 +80,7 @@ pub fn rotator_calling(
     let inner: Box<dyn Rotator> = match (&config.kind, helper) {
         (Kind::BuiltIn { .. }, None) => built_in::rotator(config)?,
         (Kind::BuiltIn { .. }, Some(helper)) => {
-            // Faults of the configuration are found now, and not in the first step.
+            // Report configuration errors now rather than in the first step.
             built_in::rotator(config)?;
             Box::new(Isolated::new(helper, config))
         }

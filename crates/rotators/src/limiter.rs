@@ -1,4 +1,4 @@
-//! The bounds that all rotators have: the time of a step, and how many are under way.
+//! The limits that apply to every rotator: a step timeout and a concurrency limit.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use rotation::{Answering, Failure, Invocation, Rotator, Store};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-/// A rotator that is given so much at once and so much time, and no more.
+/// Wraps a rotator with a timeout and a concurrency limit.
 #[derive(Debug)]
 pub(crate) struct Bounded {
     inner: Box<dyn Rotator>,
@@ -24,7 +24,7 @@ impl Rotator for Bounded {
     fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> Answering<'a, ()> {
         let limit = self.timeout.min(invocation.timeout);
         Box::pin(async move {
-            // The step's own time begins when its turn has come.
+            // The step's own timeout starts once it has a permit.
             let Ok(Ok(_place)) = timeout(limit, self.places.acquire()).await else {
                 return Err(Failure::new("the rotator was busy with other steps"));
             };

@@ -1,9 +1,9 @@
-//! A relay between the driver of MySQL or MongoDB and its server.
+//! A local proxy between the MySQL or MongoDB driver and its server.
 //!
-//! Such a driver connects by itself: it resolves names anew, goes on to whatever members a server names, trusts more
-//! authorities than were chosen, and tells a password to any server that asks. So the driver gets a Unix socket that
-//! only this process can open. Behind the socket are connections to the address that was checked, over TLS for the name
-//! that the secret has, and metered.
+//! Left to itself, such a driver resolves names again, follows any members that a server names, trusts more CAs than
+//! were configured, and sends a password to any server that asks. The driver therefore gets only a private Unix socket.
+//! The relay forwards it to the checked address, verifies TLS against the host name in the secret, and limits the bytes
+//! received.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,33 +29,33 @@ use crate::connection::{ANSWER_BYTES, CONNECT_TIMEOUT, Socket, metered};
 use crate::tls::{Acquaintance, Tls};
 use crate::tracked_stream::Heard;
 
-/// Connections of one session: one for statements, the others watch the server.
+/// Maximum connections per session: one for statements, the others for server monitoring.
 const MOST_CONNECTIONS: usize = 8;
-/// Bytes that are passed on at once.
+/// Size of the forwarding buffer.
 const CHUNK_BYTES: usize = 8 * 1024;
-/// Bytes that MySQL may say in one session: the grants of a user are a packet each.
+/// Maximum bytes received from MySQL in one session. Each of a user's grants is a separate packet.
 const MYSQL_BYTES: usize = 16 * ANSWER_BYTES;
 
-/// The way in which a protocol comes to TLS.
+/// A wire protocol, which determines how TLS is negotiated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Protocol {
-    /// The first byte is TLS. A server without it has no word for that, and closes the connection.
+    /// TLS starts with the first byte. A server without TLS cannot decline it, and closes the connection.
     MongoDb,
-    /// The server says first whether it has TLS, and the client asks for it before it logs in.
+    /// The server announces TLS support, and the client requests it before logging in.
     MySql,
 }
 
-/// The server's address, and the protocol that it speaks.
+/// The server that a relay connects to.
 pub(crate) struct Way {
     pub(crate) protocol: Protocol,
     pub(crate) address: SocketAddr,
-    /// The name that the server's certificate must have.
+    /// The name that the server's certificate must match.
     pub(crate) host: ServerName<'static>,
     pub(crate) tls: Tls,
 }
 
 impl Way {
-    /// Connects, with TLS where the protocol begins with it.
+    /// Connects, using TLS if the protocol starts with it.
     async fn connect(&self) -> io::Result<(Box<dyn Socket>, Option<Acquaintance>)> {
         let connecting = async {
             if self.protocol == Protocol::MySql || self.tls.mode == TlsMode::Disable {
@@ -76,22 +76,22 @@ impl Way {
     async fn connect_plain(&self) -> io::Result<(Box<dyn Socket>, Heard)> {
         let socket = TcpStream::connect(self.address).await?;
         socket.set_nodelay(true)?;
-        // Otherwise the kernel would deliver old bytes when a cut network is whole again, long after another node has
-        // written something newer.
+        // Otherwise the kernel could deliver stale data after a partition heals, long after another node has written a
+        // newer value.
         SockRef::from(&socket).set_tcp_user_timeout(Some(SESSION_IDLE_LIMIT))?;
         let bytes = if self.protocol == Protocol::MySql { MYSQL_BYTES } else { ANSWER_BYTES };
         let heard = Heard::default();
         Ok((Box::new(heard.listen(metered(socket, bytes))), heard))
     }
 
-    /// Begins TLS on a connection.
+    /// Performs the TLS handshake on a connection.
     pub(crate) async fn encrypt(&self, socket: Box<dyn Socket>) -> io::Result<(Box<dyn Socket>, Acquaintance)> {
         let (client, acquaintance) = self.tls.client().map_err(io::Error::other)?;
         let socket = TlsConnector::from(Arc::new(client)).connect(self.host.clone(), socket).await?;
         Ok((Box::new(socket), acquaintance))
     }
 
-    /// The same for the connections after the first one, which are not to be weaker.
+    /// Pins the TLS mode so that later connections are at least as secure as the first.
     fn settled(mut self, first: Option<&Acquaintance>) -> Self {
         if self.protocol == Protocol::MongoDb {
             self.tls.mode = match first {
@@ -104,12 +104,12 @@ impl Way {
     }
 }
 
-/// Until when something may be said to the server; for ever if nothing is set.
+/// An optional deadline after which nothing more is sent to the server.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Gate(Arc<Mutex<Option<Instant>>>);
 
 impl Gate {
-    /// Lets nothing pass from `limit` after `from` on. A process that was paused meanwhile finds it closed.
+    /// Stops forwarding at `from + limit`. A process that is paused until then finds the gate closed.
     pub(crate) fn close_after(&self, from: Instant, limit: Duration) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(from + limit);
     }
@@ -119,7 +119,7 @@ impl Gate {
     }
 }
 
-/// Facts that a session has found out about its server.
+/// What a session has learned about its server.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Findings {
     may_see_passwords: Arc<AtomicBool>,
@@ -132,7 +132,7 @@ impl Findings {
     }
 }
 
-/// Passes bytes on for as long as it is held.
+/// A proxy that forwards bytes until it is dropped.
 pub(crate) struct Relay {
     directory: TempDir,
     gate: Gate,
@@ -142,17 +142,17 @@ pub(crate) struct Relay {
 }
 
 impl Relay {
-    /// Connects to the server once and listens. So a server that cannot be reached is told apart from one that refuses
-    /// the login.
+    /// Connects to the server and starts listening. Connecting first distinguishes an unreachable server from a
+    /// rejected login.
     ///
     /// # Errors
-    /// When the server cannot be reached, or there is no place for a socket.
+    /// Fails if the server is unreachable or the Unix socket cannot be created.
     pub(crate) async fn start(way: Way) -> io::Result<Self> {
         let (first, server) = way.connect().await?;
         let findings = Findings::default();
         findings.note(server.as_ref());
         let way = way.settled(server.as_ref());
-        // Only this user may enter the directory.
+        // The directory and the socket get their permissions from the umask, which must keep other users out.
         let directory = tempfile::Builder::new().prefix("conclave-").tempdir()?;
         let listener = UnixListener::bind(socket_in(&directory))?;
         let (gate, protocol, mut passing) = (Gate::default(), way.protocol, JoinSet::new());
@@ -168,12 +168,12 @@ impl Relay {
         &self.gate
     }
 
-    /// Returns whether the server may be told a password in the clear.
+    /// Returns whether the server may receive a cleartext password.
     pub(crate) fn may_see_passwords(&self) -> bool {
         self.findings.may_see_passwords.load(Ordering::Relaxed)
     }
 
-    /// The reason why the relay has given up a connection before its login was over.
+    /// Returns why the relay aborted a connection before the login completed, if it did.
     pub(crate) fn refusal(&self) -> Option<(io::ErrorKind, String)> {
         self.findings.refusal.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -181,8 +181,8 @@ impl Relay {
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        // The driver of MySQL says goodbye after its connection was dropped, and servers log and count clients that do
-        // not. The tasks that pass on its words end with them.
+        // The MySQL driver sends its quit message after the connection is dropped, and servers log and count clients
+        // that do not. The detached tasks exit once they have forwarded it.
         if self.protocol == Protocol::MySql {
             self.passing.detach_all();
         }
@@ -196,7 +196,7 @@ fn socket_in(directory: &TempDir) -> PathBuf {
 async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Way, gate: Gate, findings: Findings) {
     let mut first = Some(first);
     let mut passing = JoinSet::new();
-    // A session of MySQL is one connection.
+    // A MySQL session is a single connection.
     let connections = if way.protocol == Protocol::MySql { 1 } else { MOST_CONNECTIONS };
     for _ in 0..connections {
         let Ok((mut driver, _)) = listener.accept().await else { break };
@@ -212,7 +212,7 @@ async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Way, gate: G
         };
         match server {
             Ok(server) => _ = passing.spawn(pass_on(driver, server, gate.clone())),
-            // Dropping the driver's end tells it that there is no server.
+            // Dropping the driver's socket signals that the server is unavailable.
             Err(error) => {
                 let mut refusal = findings.refusal.lock().unwrap_or_else(PoisonError::into_inner);
                 refusal.get_or_insert_with(|| (error.kind(), crate::connection::reason(&error)));
@@ -222,7 +222,7 @@ async fn serve(listener: UnixListener, first: Box<dyn Socket>, way: Way, gate: G
     while passing.join_next().await.is_some() {}
 }
 
-/// Passes on the bytes of both sides until one of them ends, or the gate closes before the driver has spoken.
+/// Forwards bytes in both directions until either side closes, or the driver sends after the gate has closed.
 async fn pass_on(driver: UnixStream, server: Box<dyn Socket>, gate: Gate) {
     let (mut from_driver, mut to_driver) = driver.into_split();
     let (mut from_server, mut to_server) = tokio::io::split(server);
@@ -236,7 +236,7 @@ async fn pass_on(driver: UnixStream, server: Box<dyn Socket>, gate: Gate) {
             to_server.flush().await?;
         }
     };
-    // The driver learns of the end from its socket, whichever side has ended.
+    // Whichever side closes, the driver sees its socket close.
     tokio::select! {
         _ended = there => {}
         _ended = tokio::io::copy(&mut from_server, &mut to_driver) => {}

@@ -1,15 +1,15 @@
-//! Built-in rotators in processes of their own.
+//! Runs built-in rotators in child processes.
 //!
-//! The driver of a database parses what the server answers, and a server may be anybody. So no driver runs where the
-//! keys are: each step of a rotation gets a child process, which is this program in a hidden mode ([`helper_main`]).
-//! The child has one registration, and asks its parent for values and whether this node still leads
-//! (`child/protocol.rs`). It inherits no environment and no key. A child that crashes or hangs costs one try of its
-//! step.
+//! Database drivers parse responses from untrusted servers, so they never run in the process that holds the keys. Each
+//! rotation step gets a child process, which is this binary in a hidden mode ([`helper_main`]). The child receives one
+//! rotator's configuration, and asks its parent for secret values and leadership checks. It inherits neither the
+//! environment nor any key. A crash or hang costs one attempt of the step.
 //!
 //! # Correctness
-//! The child asks [`Store::must_lead`] where a rotator in the process would, and goes on by the answer alone. If parent
-//! or child is paused between the two, it finds the database's session ended. The child ends as soon as its parent
-//! does. A statement that it has sent before is covered by [`crate::FENCE`], like one of the parent's.
+//! The child calls [`Store::must_lead`] wherever an in-process rotator would, and acts on the response alone. If the
+//! parent or the child is paused between the check and the statement, the database has closed the session by then. The
+//! child exits as soon as its parent does. A statement that it has already sent is covered by [`crate::FENCE`], like
+//! one sent by the parent.
 
 mod protocol;
 mod worker;
@@ -31,30 +31,30 @@ use protocol::{Answer, Ask, Job, Said};
 
 pub use worker::main as helper_main;
 
-/// Children of this process, of all rotators together.
+/// Limits the number of child processes across all rotators.
 static PLACES: Semaphore = Semaphore::const_new(limits::ROTATOR_PROCESSES);
-/// Time for a child to say goodbye to its servers, and to end by itself when it has crashed.
+/// Time for a child to close its database sessions, or to exit after a crash.
 const FAREWELL: Duration = Duration::from_secs(1);
-/// All that a child gets of the environment: where authorities and temporary files are.
+/// The only environment variables that a child inherits: the locations of CA certificates and temporary files.
 const PATHS: [&str; 3] = ["SSL_CERT_FILE", "SSL_CERT_DIR", "TMPDIR"];
 
-/// The program that built-in rotators run in.
+/// The command that starts a child process for built-in rotators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Helper {
-    /// The program whose hidden mode is [`helper_main`].
+    /// A binary with a hidden mode that runs [`helper_main`].
     pub program: PathBuf,
     /// The arguments that select that mode.
     pub arguments: Vec<OsString>,
 }
 
 impl Helper {
-    /// This program, as long as it runs: also when its file has been replaced.
+    /// Uses the running binary, even if its file has since been replaced.
     pub fn of_this_program(argument: &str) -> Self {
         Self { program: "/proc/self/exe".into(), arguments: vec![argument.into()] }
     }
 }
 
-/// A built-in rotator, each of whose steps has a process.
+/// A built-in rotator that runs each step in a new process.
 #[derive(Debug)]
 pub(crate) struct Isolated {
     helper: Helper,
@@ -71,7 +71,7 @@ impl Rotator for Isolated {
     fn invoke<'a>(&'a self, invocation: &'a Invocation, store: &'a dyn Store) -> Answering<'a, ()> {
         Box::pin(async move {
             if invocation.step == Step::FinishSecret {
-                // No database has a say in it.
+                // This step does not involve the database.
                 return store.finish().await;
             }
             let place = PLACES.acquire().await.map_err(Failure::new)?;
@@ -88,7 +88,7 @@ impl Rotator for Isolated {
     }
 }
 
-/// A process that is killed when this is dropped.
+/// A child process that is killed on drop.
 struct Child {
     process: process::Child,
     requests: ChildStdin,
@@ -99,14 +99,14 @@ struct Child {
 impl Child {
     fn start(helper: &Helper, place: SemaphorePermit<'static>) -> Result<Self, Failure> {
         let cannot = |error| Failure::new(format_args!("the rotator's process does not start: {error}"));
-        // The child runs in another directory.
+        // Make the paths absolute, because the child runs in a different directory.
         let absolute = |name| Some((name, std::path::absolute(Path::new(&std::env::var_os(name)?)).ok()?));
         let mut process = Command::new(&helper.program)
             .args(&helper.arguments)
             .env_clear()
             .envs(PATHS.into_iter().filter_map(absolute))
             .current_dir("/")
-            // A signal to the server's process group must not reach the child: it ends with its pipe.
+            // Signals to the server's process group must not reach the child. It exits when its pipe closes.
             .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -120,7 +120,7 @@ impl Child {
         Ok(Self { process, requests, output, _place: place })
     }
 
-    /// Has the child carry out a step, and answers its questions meanwhile.
+    /// Runs a step in the child, serving its requests until it finishes.
     async fn carry_out(
         &mut self,
         config: &Config,
@@ -141,7 +141,7 @@ impl Child {
         }
     }
 
-    /// Leaves the child a moment after its last word. It would end at once if its pipes did.
+    /// Gives the child time to exit after its final message. Closing its pipes would make it exit immediately.
     fn let_go(self) {
         let mut child = self;
         tokio::spawn(async move {
@@ -150,7 +150,7 @@ impl Child {
         });
     }
 
-    /// The reason why there is no answer.
+    /// Determines why the child did not respond.
     async fn failure(mut self, error: &std::io::Error) -> Failure {
         match timeout(FAREWELL, self.process.wait()).await {
             Ok(Ok(status)) => Failure::new(format_args!("the rotator's process has crashed: {status}")),
@@ -159,8 +159,7 @@ impl Child {
     }
 }
 
-/// Answers a question that belongs to the step. A child that a server has taken over gets no further than its step
-/// would.
+/// Serves a request if the step needs it. A child compromised by a server gains no more access than its step has.
 async fn answer(ask: Ask, step: Step, store: &dyn Store) -> Answer {
     let answered = match (ask, step) {
         (Ask::Value(which), _) => store.value(which).await.map(Answer::Value),
@@ -185,7 +184,7 @@ mod tests {
 
     use super::*;
 
-    /// Notes what it is asked for.
+    /// A store that records its calls.
     #[derive(Default)]
     struct Noting(Mutex<Vec<&'static str>>);
 

@@ -1,8 +1,8 @@
-//! TLS with databases, by the modes of PostgreSQL's clients.
+//! TLS for database connections, with the `sslmode` semantics of PostgreSQL clients.
 //!
-//! A certificate that cannot be verified ends the connection only in the modes that demand a verified one. In `prefer`
-//! the connection goes on, with TLS or without, but no password is told to the server: otherwise an attacker on the
-//! path to the database could present any certificate, ask for the password in the clear, and have it.
+//! An unverifiable certificate fails the connection only in modes that require verification. In `prefer` the connection
+//! continues, with or without TLS, but no cleartext password is sent. Otherwise an on-path attacker could present any
+//! certificate, request the password in cleartext, and receive it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -18,26 +18,26 @@ use types::TlsMode;
 use crate::config::Invalid;
 use crate::connection::{Roots, provider};
 
-/// The authorities of databases' certificates. Those of the system are read when a certificate is first looked at.
+/// The CAs for database certificates. The system trust store is loaded on first use.
 #[derive(Clone, Debug)]
 pub(crate) struct Authorities {
     given: Option<Roots>,
-    /// Absent in it is a system without authorities, for which no certificate is good.
+    /// Holds `None` if the system has no CAs, in which case no certificate is valid.
     chain: Arc<OnceLock<Option<Arc<WebPkiServerVerifier>>>>,
 }
 
 impl Authorities {
-    /// The authorities in the PEM text, or the system's.
+    /// Uses the CAs in the PEM text, or else the system trust store.
     pub(crate) fn read(ca: Option<&str>) -> Result<Self, Invalid> {
         Ok(Self { given: ca.map(|ca| Roots::read(Some(ca))).transpose()?, chain: Arc::default() })
     }
 
-    /// Returns whether the authorities were given. If not, they are the system's.
+    /// Returns whether CAs were configured, as opposed to using the system trust store.
     pub(crate) const fn are_given(&self) -> bool {
         self.given.is_some()
     }
 
-    /// Returns whether this certificate was given itself.
+    /// Returns whether this exact certificate was configured as a CA.
     fn are_given_with(&self, certificate: &CertificateDer<'_>) -> bool {
         self.given.as_ref().is_some_and(|given| given.has(certificate))
     }
@@ -52,7 +52,7 @@ impl Authorities {
     }
 }
 
-/// The protection that a connection must have.
+/// The TLS requirements of a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Tls {
     pub(crate) mode: TlsMode,
@@ -60,13 +60,13 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    /// The parts of the client's side of one handshake, and the place for the findings of the handshake.
+    /// Returns the client configuration for one handshake, and a handle that receives its verification result.
     pub(crate) fn client(&self) -> Result<(ClientConfig, Acquaintance), Error> {
         let acquaintance = Acquaintance { is_demanded: self.mode >= TlsMode::Require, is_verified: Arc::default() };
         let demand = match self.mode {
             TlsMode::VerifyFull => Demand::Host,
             TlsMode::VerifyCa => Demand::Authority,
-            // As with PostgreSQL's clients, an administrator who names authorities wants certificates to be verified.
+            // As in PostgreSQL clients, configuring a CA implies that certificates should be verified.
             _ if self.authorities.are_given() => Demand::Authority,
             TlsMode::Disable | TlsMode::Prefer | TlsMode::Require => Demand::Nothing,
         };
@@ -85,27 +85,27 @@ impl Tls {
     }
 }
 
-/// The degree to which a server is known after its handshake.
+/// How far a server is trusted after the handshake.
 #[derive(Clone, Debug)]
 pub(crate) struct Acquaintance {
-    /// True if the mode demands TLS. The mode then also says which certificates are enough.
+    /// True if the mode requires TLS. The mode then also defines which certificates are acceptable.
     is_demanded: bool,
     is_verified: Arc<AtomicBool>,
 }
 
 impl Acquaintance {
-    /// Returns whether a known authority answers for the server and for this host.
+    /// Returns whether the certificate chains to a trusted CA and matches the host.
     pub(crate) fn is_verified(&self) -> bool {
         self.is_verified.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the server may be told a password in the clear.
+    /// Returns whether the server may receive a cleartext password.
     pub(crate) fn may_see_passwords(&self) -> bool {
         self.is_demanded || self.is_verified()
     }
 }
 
-/// The demands on a certificate.
+/// How much of a certificate must be verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Demand {
     Nothing,
@@ -176,13 +176,13 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// Returns whether a certificate is also an authority's, as `openssl req -x509` makes it for a server. The dates were
-/// looked at before. rustls has no value for this error.
+/// Returns whether the error is a CA certificate used as a server certificate, as `openssl req -x509` generates. The
+/// validity period has already been checked. rustls has no variant for this error.
 fn is_of_authority(error: &Error) -> bool {
     matches!(error, Error::InvalidCertificate(CertificateError::Other(other)) if other.to_string() == "CaUsedAsEndEntity")
 }
 
-/// Returns whether only the name is wrong, which is looked at last.
+/// Returns whether only the host name is wrong. The name is checked last.
 const fn is_of_name(error: &Error) -> bool {
     matches!(
         error,
@@ -196,7 +196,7 @@ mod tests {
 
     use super::*;
 
-    /// A server's own certificate, which is its own authority. PostgreSQL's manual makes one like that.
+    /// Generates a self-signed server certificate that is also a CA, as in PostgreSQL's manual.
     fn own_certificate() -> rcgen::Certificate {
         let mut params = CertificateParams::new(["db".to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

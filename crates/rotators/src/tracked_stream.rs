@@ -1,4 +1,4 @@
-//! A connection that remembers whether its other side has said anything.
+//! A stream wrapper that records whether the peer has sent any data.
 
 use std::io;
 use std::pin::Pin;
@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Remembers whether a byte has come.
+/// A shared flag that is set once a byte has been received.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Heard(Arc<AtomicBool>);
 
@@ -17,14 +17,14 @@ impl Heard {
         Listened { socket, heard: self.clone() }
     }
 
-    /// Returns whether the other side has closed the connection without having said anything.
+    /// Returns whether the peer closed the connection without sending anything.
     pub(crate) fn has_hung_up(&self, error: &io::Error) -> bool {
         use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
         !self.0.load(Ordering::Relaxed) && matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe)
     }
 }
 
-/// A connection that is listened to.
+/// A stream that sets its [`Heard`] flag on the first byte read.
 pub(crate) struct Listened<S> {
     socket: S,
     heard: Heard,

@@ -4,7 +4,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use types::Timestamp;
 
-/// The clock of the machine.
 #[derive(Debug)]
 pub struct SystemClock;
 

@@ -1,7 +1,7 @@
-//! Protections and limits that a process with keys asks of the system.
+//! Process hardening and resource limits for a process that holds keys.
 //!
-//! Every connection is an open file, and an IO error of the log ends the node. So the client port has only as many
-//! connections as the limit on open files leaves over.
+//! Every connection uses a file descriptor, and an I/O error in the log stops the node. Client connections are
+//! therefore capped at what the open file limit leaves after other uses.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -9,24 +9,25 @@ use rustix::mm::MlockAllFlags;
 use rustix::process::{DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit};
 use types::limits;
 
-/// Requests that the system has refused. They are kept because they are made before there is a log.
+/// Warnings about failed hardening steps, buffered because logging is not yet initialized.
 static REFUSALS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 fn refused(what: String) {
     REFUSALS.lock().unwrap_or_else(PoisonError::into_inner).push(what);
 }
 
-/// Writes what the system has refused to the log.
+/// Logs the buffered hardening warnings.
 pub(crate) fn log_refusals() {
     for refusal in REFUSALS.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
         tracing::warn!("{refusal}");
     }
 }
 
-/// Names the process, forbids core dumps and debuggers, keeps pages out of swap where the system allows it, and asks
-/// for open files.
+/// Sets the process name, disables core dumps and debugger attachment, locks memory if permitted, and raises the open
+/// file limit.
 pub fn process(name: &str) {
-    // A process that was started by `/proc/self/exe` is called `exe` otherwise. It is only a name.
+    // A process started through `/proc/self/exe` would otherwise be named `exe`. The name is cosmetic, so ignore
+    // errors.
     let _unnamed = std::fs::write("/proc/self/comm", name);
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         refused(format!("the process stays dumpable: {error}"));
@@ -41,8 +42,8 @@ pub fn process(name: &str) {
     allow_open_files();
 }
 
-/// Connections that the client port may have: so many that the log and the other nodes still get their files. An
-/// error of the log ends the node, so no client may cause one.
+/// Returns the client connection limit, which reserves file descriptors for the log and for peers. A log error stops
+/// the node, so clients must not be able to cause one.
 pub(crate) fn client_connections() -> usize {
     connections_within(getrlimit(Resource::Nofile).current)
 }
@@ -53,7 +54,7 @@ fn connections_within(open_files: Option<u64>) -> usize {
     left.clamp(limits::RESERVED_FILES / 4, limits::CLIENT_CONNECTIONS)
 }
 
-/// Every connection is an open file, and most systems allow 1,024 unless they are asked.
+/// Raises the soft limit on open files, which defaults to 1,024 on most systems. Each connection uses one.
 fn allow_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let wanted = u64::try_from(limits::OPEN_FILES).unwrap_or(u64::MAX);
@@ -73,7 +74,7 @@ fn allow_open_files() {
 }
 
 fn lock_pages() {
-    // Under a limit, a later allocation would fail instead of staying unlocked: then rather do not lock at all.
+    // With a finite limit, later allocations would fail rather than stay unlocked, so do not lock at all.
     if getrlimit(Resource::Memlock).current.is_some() {
         refused("memory is not locked: the limit on locked memory is not `unlimited`".to_owned());
         return;

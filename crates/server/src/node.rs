@@ -1,13 +1,13 @@
-//! `conclave server`: one node, put together.
+//! `conclave server`: assembles and runs one node.
 //!
-//! The order is the contract. The configuration is validated first (see `startup::validation`). Sockets are bound next, so that a
-//! second server fails at once. Then the keyring is unsealed, the replica opens log and state, and both ports listen.
-//! So every client that can connect reaches a node that serves or says why it does not: a node that waits for a quorum
-//! answers that it cannot serve, and a node that is sealed says so (see [`sealed`]).
+//! The startup order is a contract. The configuration is validated first (see [`Prepared::load`]). Sockets are bound
+//! next, so that a second server fails immediately. Then the keyring is unsealed, the replica opens its log and state,
+//! and both ports start listening. Any client that can connect therefore gets either service or an explanation, such as
+//! that the node has no quorum or is sealed.
 //!
-//! A node that is told to seal itself stops in the order of every stop, and then replaces its program by a new one with
-//! the same process id. To overwrite the keys that we know of would leave the copies that libraries have made; so the
-//! system takes back the whole memory. A file in the data directory says that an operator has sealed the node.
+//! To seal itself, a node shuts down normally and then re-executes the binary under the same PID. Zeroizing the known
+//! keys would miss the copies that libraries have made, whereas `exec` discards the whole address space. A marker file
+//! in the data directory records that an operator sealed the node.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -48,10 +48,10 @@ use crate::startup::{ballast, bootstrap, check, diagnosis};
 use crate::tls::Tls;
 use crate::tls::renewal::{self, Keeper};
 
-/// Time that a node which is told to seal itself gives to answers on their way, and then to a checkpoint.
+/// When sealing, the timeout for each shutdown step, such as draining responses or writing the checkpoint.
 const SEAL_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Time that a node which stops gives to the last records of its audit trail.
+/// How long shutdown waits for the last audit records.
 const TRAIL_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The result of a successful [`run`].
@@ -63,10 +63,7 @@ pub enum Outcome {
     Checked(CheckReport),
 }
 
-/// Runs a node until a signal or a fatal error ends it.
-///
-/// # Errors
-/// A configuration that is wrong, what kept the node from starting, or what ended it.
+/// Runs a node until it receives a termination signal or hits a fatal error.
 pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     let config = Config::load(&args.config)?;
     let filter = filter::parse(&config.log.filter)?;
@@ -85,7 +82,7 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     match runtime.block_on(Box::pin(serve(config, keeper, services, args)))? {
         End::Stopped => Ok(Outcome::Stopped),
         End::AtItsStart => {
-            // A large state may still be read, in vain.
+            // Do not wait for a large state that may still be loading.
             runtime.shutdown_background();
             Ok(Outcome::Stopped)
         }
@@ -93,29 +90,29 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     }
 }
 
-/// The end of a node's work.
+/// Why a node stopped serving.
 enum End {
     Stopped,
-    /// A signal came before the node served.
+    /// A signal arrived before the node started serving.
     AtItsStart,
-    /// The node goes on as a sealed one.
+    /// The node must restart sealed.
     Sealed,
 }
 
-/// Replaces this program by a new one with the same arguments and the same process id. The system gives its memory
-/// back, with every copy of a key that libraries may have left in it. Comes back only with the reason why it could not.
+/// Re-executes the binary with the same arguments and PID. This discards the address space, including any copies of
+/// keys that libraries have left in it. Returns only on failure.
 fn begin_anew() -> anyhow::Error {
     let mut arguments = std::env::args_os();
     let mut command = Command::new("/proc/self/exe");
     if let Some(name) = arguments.next() {
         command.arg0(name);
     }
-    // `--rejoin` is for one start.
+    // `--rejoin` applies to a single start.
     command.args(arguments.filter(|argument| argument != "--rejoin"));
     anyhow::Error::new(command.exec()).context("the node is sealed and ends, since it could not be started anew")
 }
 
-/// The parts of a node that can begin to serve.
+/// The components of a node that is unsealed and ready to start serving.
 struct Opened {
     client_port: Port,
     peer_port: Port,
@@ -129,7 +126,7 @@ struct Opened {
     replica: Replica,
 }
 
-/// Unseals the node and opens what it has; `None` when a signal has come meanwhile.
+/// Unseals the node and opens its storage. Returns `None` if a termination signal arrives first.
 async fn open(
     config: &Arc<Config>,
     keeper: Keeper,
@@ -300,10 +297,10 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
     if matches!(ended, Ok(End::Sealed)) {
         service.record_seal();
     }
-    // In this order: requests under way are served by the next leader; they need the replica, and the streams of
-    // peers end with it.
+    // Order matters: resign first, so that the next leader serves the in-flight requests. Those requests need the
+    // replica, and stopping the replica ends the peer streams.
     stopping.cancel();
-    // The other nodes are sealed too, so no node could lead.
+    // Skip the leadership transfer when sealing: the other nodes are being sealed too.
     if matches!(ended, Ok(End::Stopped)) {
         replica.resign().await;
     }
@@ -315,14 +312,14 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
     if tokio::time::timeout(patience.min(TRAIL_PATIENCE), settled).await.is_err() {
         tracing::warn!("the node stops before it has written down the requests that it holds for its peers");
     }
-    // Acknowledged writes are durable. A checkpoint that is cut off here is like one that a crash cuts off, and a seal
-    // must not wait for a disk.
+    // Acknowledged writes are already durable. Interrupting a checkpoint here is equivalent to a crash, and sealing
+    // must not wait for the disk.
     RAFT_IS_STOPPED.store(true, Ordering::Relaxed);
     if tokio::time::timeout(patience, replica.stop()).await.is_err() {
         tracing::warn!("the node is sealed before its checkpoint is written");
     }
     stop_serving(&stop_peers, peers).await;
-    // Requests wait for the records of changes and of values, and for no others.
+    // Requests wait for their audit records only if they change state or return a value, so others may be unflushed.
     match tokio::time::timeout(patience.min(TRAIL_PATIENCE), trail.flush().durable()).await {
         Ok(Ok(())) => {}
         Ok(Err(reason)) => tracing::warn!(%reason, "the last records of the audit trail are lost"),
@@ -331,15 +328,16 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
     if tokio::time::timeout(patience.min(TRAIL_PATIENCE), sinks.drain()).await.is_err() {
         tracing::warn!("an audit sink has not confirmed the last records; the next start sends them again");
     }
-    // The next start may be that of a sealed node, which has nothing else to know root by.
+    // The node may next start sealed, and then this file is its only way to recognize root.
     if let Err(error) = root_certificates::note(&keyring, cluster, &replica.local_state()) {
         tracing::warn!(error = format!("{error:#}"), "the certificates of root cannot be written down");
     }
-    // The log notes a little late what is committed. After a long rest, this alone may tell the keys of the others.
+    // The log records its commit index with a delay. After long downtime, this file may be the only source of the
+    // peers' keys.
     known_peers::note(&replica, &config.node.data_dir, KnownPeers::default());
     tracing::info!("the node has stopped");
     match ended {
-        // A signal that comes while the node seals itself asks for its end, not for a new beginning.
+        // A signal that arrives during sealing means exit rather than restart.
         Ok(End::Sealed) if signals.have_come().await => Ok(End::Stopped),
         ended => ended,
     }
@@ -352,13 +350,13 @@ async fn never_unless_failed(work: impl Future<Output = anyhow::Result<()>>) -> 
     }
 }
 
-/// Makes the data directory one for a new node.
+/// Moves the previous node's data aside, so that a new node can use the data directory.
 fn set_aside(config: &Config, dialer: &PeerDialer) -> anyhow::Result<()> {
     let stamp = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
     let aside =
         consensus::set_aside(&config.node.data_dir, config.node.id, &stamp).context("the node cannot rejoin")?;
-    // The cluster may have got another authority of nodes since the node before was in it. The files of the new one
-    // have that, and count as long as nothing else is known.
+    // The node CA may have been rotated since the previous node was a member. Fall back to the new node's CA files
+    // until the cluster reports otherwise.
     known_peers::forget(&config.node.data_dir)?;
     PeerTrust::default().give(dialer)?;
     match aside {

@@ -1,4 +1,4 @@
-//! The signals that end a node.
+//! Handles the signals that shut a node down.
 
 use std::time::Duration;
 
@@ -6,18 +6,15 @@ use tokio::signal::unix::{SignalKind, signal as listen};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// Time for a signal that has arrived to be seen by the runtime.
+/// How long the runtime may take to observe a signal that has already been delivered.
 const LAST_LOOK: Duration = Duration::from_millis(10);
 
-/// SIGINT and SIGTERM, which are remembered for later looks.
+/// Latches SIGINT and SIGTERM, so that they can be observed later.
 #[derive(Clone)]
 pub(crate) struct Signals(CancellationToken);
 
 impl Signals {
-    /// Takes the signals from now on. They do not end the process by themselves any more.
-    ///
-    /// # Errors
-    /// When the system does not let the process listen for them.
+    /// Installs the handlers. From then on, these signals no longer terminate the process directly.
     pub(crate) fn listen() -> anyhow::Result<Self> {
         let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
         let signals = Self(CancellationToken::new());
@@ -32,12 +29,12 @@ impl Signals {
         Ok(signals)
     }
 
-    /// Waits for the first one; at once if it has come.
+    /// Waits for the first signal. Returns immediately if one has already been received.
     pub(crate) async fn come(&self) {
         self.0.cancelled().await;
     }
 
-    /// Returns whether a signal has come by now.
+    /// Returns whether a signal has been received.
     pub(crate) async fn have_come(&self) -> bool {
         timeout(LAST_LOOK, self.come()).await.is_ok()
     }

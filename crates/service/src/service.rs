@@ -11,10 +11,10 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::egress::{Destinations, Reach};
 use crate::pipeline::intake::Intake;
 
-/// The clock of this node, for what is not replicated: signature dates and stamps of forged answers.
+/// This node's clock, for times that are not replicated: signature dates and timestamps in synthesized responses.
 pub use consensus::Clock;
 
-/// Everything a front needs; clones share it.
+/// Everything a frontend needs. Clones share the same state.
 #[derive(Clone)]
 pub struct Service {
     pub(crate) pipeline: Arc<Pipeline<Replica>>,
@@ -28,13 +28,13 @@ impl std::fmt::Debug for Service {
 }
 
 impl Service {
-    /// Records that the node seals itself.
+    /// Writes an audit record that the node is sealing itself.
     pub fn record_seal(&self) {
         self.pipeline.recording.sealed();
     }
 
-    /// Returns a function that records that this node gives its barrier terms to a sealed member. It does not keep the
-    /// service alive.
+    /// Returns a callback that writes an audit record when this node sends its barrier key terms to a sealed member.
+    /// The callback does not keep the service alive.
     pub fn record_of_terms(&self) -> impl Fn(NodeId, SocketAddr) + Send + Sync + use<> {
         let pipeline = Arc::downgrade(&self.pipeline);
         move |member, address| {
@@ -44,19 +44,19 @@ impl Service {
         }
     }
 
-    /// Number of the requests that this node has under way, as it changes.
+    /// Returns a live gauge of the requests in flight on this node.
     pub fn requests_under_way(&self) -> Arc<AtomicUsize> {
         self.pipeline.throttle.in_flight.clone()
     }
 
-    /// The addresses that this node may call: `destinations`, and none of the cluster itself.
+    /// Builds an egress policy that allows `destinations`, except for the cluster itself.
     pub(crate) fn reach(&self, destinations: Destinations, ports: Vec<u16>) -> Reach {
         let replica = self.replica().clone();
         let members = Box::new(move || replica.members().into_values().collect());
         Reach::outside_cluster(destinations, ports, members)
     }
 
-    /// The replica, for health and administration.
+    /// Returns the replica, for health checks and administration.
     pub fn replica(&self) -> &Replica {
         &self.pipeline.replicated
     }

@@ -25,8 +25,8 @@ use crate::service::Service;
 use crate::sts::web_identity::IdentityProviders;
 
 impl Service {
-    /// Builds the service over a running replica, and has it work on keys whenever the replica leads. The first of the
-    /// regions is the default one.
+    /// Creates the service on top of a running replica and starts key maintenance, which runs whenever the replica is
+    /// the leader. The first region is the default.
     #[expect(clippy::too_many_arguments, reason = "it is called once, by what puts a node together")]
     pub fn new(
         replica: Replica,

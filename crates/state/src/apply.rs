@@ -1,7 +1,7 @@
-//! The one function that changes a state.
+//! Applies commands to the replicated state. This is the only entry point that changes it.
 //!
-//! Every command first decides, then changes: a refusal leaves nothing behind but log time and the memory
-//! of the proposal.
+//! Every command is validated before it mutates anything, so a rejected command changes only the log time and the
+//! stored proposal results.
 
 use std::sync::Arc;
 
@@ -29,10 +29,10 @@ use crate::secrets::versions::Versions;
 use crate::state::State;
 
 impl State {
-    /// Applies the command at log index `index`, once: a proposal that is remembered answers as it did before.
+    /// Applies the command at log index `index` at most once. A duplicate proposal returns its stored outcome.
     ///
     /// # Panics
-    /// When indices do not increase: the log is not what it promises to be, and the node must stop.
+    /// Panics if `index` does not increase. The log has then violated its contract, and the node must stop.
     pub fn apply(&mut self, index: u64, envelope: Envelope) -> Outcome {
         let last = self.proposals.by_index.get_max().map_or(self.proposals.forgotten_through, |(last, _)| *last);
         assert!(index > last, "log index {index} comes after {last}");
@@ -43,7 +43,7 @@ impl State {
             return known.outcome.clone();
         }
         if self.proposals.may_have_forgotten(decided_at) {
-            // The refusal needs no memory: the floor never sinks, so every retry is refused as well.
+            // This rejection need not be stored: the floor never decreases, so every retry is rejected too.
             return Err(Refusal::Forgotten);
         }
         (self.stamped, self.applying) = (stamped, index);
@@ -65,7 +65,7 @@ impl State {
         outcome
     }
 
-    /// Returns whether the identity, the key and the policy that the command was decided on are still what they were.
+    /// Returns whether the identity, key and policy with which the command was authorized are unchanged.
     fn still_holds(&self, principal: &Principal, decided_at: u64, command: &Command) -> bool {
         if matches!(command, Command::Bootstrap(_)) {
             return true;
@@ -140,7 +140,7 @@ impl State {
             return created_before(existing, &command).map(|applied| self.created(existing, applied));
         }
         if self.arns.get(&command.arn).is_some() {
-            // The proposer draws another suffix.
+            // The proposer retries with a new ARN suffix.
             return Err(Refusal::Conflict);
         }
         self.must_have_room_for(&command)?;
@@ -184,7 +184,7 @@ impl State {
         let PutSecretValue { target, token, value, stages, expected_current } = command;
         let secret = self.live_secret(&target)?;
         if *principal == Principal::System && secret.holder(&StagingLabel::Pending) != Some(&token) {
-            // The cluster writes for a rotation, which has been ended meanwhile.
+            // The cluster is writing for a rotation that has since finished or been cancelled.
             return Err(Refusal::Conflict);
         }
         if was_written_before(secret, &token, &value)? {
@@ -203,7 +203,7 @@ impl State {
         let secret = self.live_secret(&target)?;
         let (mut next, version) = match value {
             None => (secret.as_ref().clone(), None),
-            // The metadata belongs to the same request and was changed with it; others may have changed it since.
+            // This is a retry. Its metadata was applied with the value, and other requests may have changed it since.
             Some(value) if was_written_before(secret, &token, &value)? => return Ok(written(secret, Some(token))),
             Some(value) => {
                 let next = self.with_value(secret, principal, &token, value, &[StagingLabel::Current])?;
@@ -234,7 +234,7 @@ impl State {
         command: &UpdateSecretVersionStage,
     ) -> Outcome {
         let secret = self.live_secret(&command.target)?;
-        // The cluster itself moves labels only to end a rotation, and this rotation may have ended meanwhile.
+        // The cluster moves labels only to finish a rotation, and that rotation may no longer be in progress.
         if *principal == Principal::System && !self.is_finishing(secret, command.move_to.as_ref()) {
             return Err(Refusal::Conflict);
         }
@@ -266,7 +266,7 @@ impl State {
         let secret = self.secret_by_arn(&command.target).ok_or(Refusal::Conflict)?.clone();
         self.must_be_no_replica(&secret)?;
         if self.is_replicated(&secret) {
-            // The proposer sees the replicas now, and knows what the caller called the secret.
+            // On retry, the proposer sees the replicas and can word the error with the identifier that the caller used.
             return Err(Refusal::Conflict);
         }
         let deletion_date = match command.mode {
@@ -276,7 +276,7 @@ impl State {
             }
             DeleteMode::Window { days } => {
                 let deletion = Deletion { asked: self.time, due: self.time.plus_days(days) };
-                // Rotation stays off until a request switches it on again.
+                // Rotation stays disabled until a request enables it again.
                 let rotation =
                     secret.rotation.as_deref().map(|rotation| Rotation { enabled: false, ..rotation.clone() });
                 let (deletion, rotation) = (Some(deletion), rotation.map(Arc::new));
@@ -287,10 +287,10 @@ impl State {
         Ok(Applied::Deleted { arn: secret.arn.clone(), name: secret.name.clone(), deletion_date })
     }
 
-    /// Removes the secrets whose windows have ended, and passes over all others.
+    /// Purges the listed secrets whose recovery windows have expired, and skips the others.
     ///
-    /// Log time does not count here: a leader whose clock was ahead once has moved it for ever. The leader that
-    /// appended the command and the quorum behind `not_after` must both hold that a window has ended.
+    /// Log time is not used here, because one leader with a fast clock advances it permanently. A window must have
+    /// expired according to both the leader that appended the command and the quorum behind `not_after`.
     pub(crate) fn purge_due(&mut self, command: &Purge) -> Applied {
         if self.is_held() {
             return Applied::Purged;
@@ -306,27 +306,27 @@ impl State {
         Applied::Purged
     }
 
-    /// The secret that a command is about, if it is not scheduled for deletion and no replica.
+    /// Returns a command's target secret. Fails if it is a replica or is scheduled for deletion.
     pub(crate) fn live_secret(&self, target: &SecretArn) -> Result<&Arc<Secret>, Refusal> {
         let secret = self.unscheduled_secret(target)?;
         self.must_be_no_replica(secret)?;
         Ok(secret)
     }
 
-    /// The secret or the replica that a command is about, if it is not scheduled for deletion.
+    /// Returns a command's target secret or replica. Fails if it is scheduled for deletion.
     pub(crate) fn unscheduled_secret(&self, target: &SecretArn) -> Result<&Arc<Secret>, Refusal> {
         let secret = self.secret_by_arn(target).ok_or(Refusal::Conflict)?;
         if secret.is_scheduled_for_deletion() { Err(marked_for_deletion().into()) } else { Ok(secret) }
     }
 
-    /// Puts `next`, which was made from the secret as it is, in its place.
+    /// Replaces a secret with `next`, which must be derived from its current value.
     ///
-    /// Its LastChangedDate becomes later than the one before, without moving log time.
+    /// `LastChangedDate` strictly increases, without advancing log time.
     pub(crate) fn change(&mut self, mut next: Secret) {
         next.last_changed = self.time.max(next.last_changed.next());
         if let Some(before) = self.secrets.get(&next.uid) {
             config::follow(before, &mut next, self.stamped);
-            // Most secrets were never rotated, and a put counts its references.
+            // Most secrets have never been rotated, so spare their writes the reference count update.
             if before.rotation.is_some() {
                 let before = before.clone();
                 self.follow_by_job(&before, &mut next);
@@ -336,7 +336,7 @@ impl State {
         self.replace(next);
     }
 
-    /// As [`Self::change`] for a command without a value; one that came to nothing is no change.
+    /// Like [`Self::change`], for a command without a value. A no-op does not count as a change.
     fn change_unless_same(&mut self, next: Secret) -> Applied {
         let applied = written(&next, None);
         if self.secrets.get(&next.uid).is_none_or(|secret| **secret != next) {
@@ -345,10 +345,11 @@ impl State {
         applied
     }
 
-    /// The secret with a value that it does not have yet: in the placeholder of that token, or in a new version.
+    /// Returns a copy of the secret with a new value, stored in the token's placeholder version or else in a new
+    /// version.
     ///
     /// # Errors
-    /// LimitExceeded.
+    /// Returns LimitExceeded if the label or version quota is exceeded.
     fn with_value(
         &self,
         secret: &Secret,
@@ -374,20 +375,15 @@ impl State {
         Ok(next)
     }
 
-    /// Refuses labels that are more than may be, and than the secret has. AWS's own take no place.
-    ///
-    /// # Errors
-    /// LimitExceeded.
+    /// Fails with LimitExceeded if `labels` exceeds both the quota and the secret's current label count. AWS's built-in
+    /// labels do not count.
     pub(crate) fn must_have_no_more_labels(&self, secret: &Secret, labels: &Labels) -> Result<(), ApiError> {
         let most = self.quota(Quota::LabelsPerSecret);
         let own = |labels: &Labels| labels.iter().filter(|(label, _)| !label.is_of_aws()).count();
         if own(labels) > own(&secret.labels).max(most) { Err(label_quota()) } else { Ok(()) }
     }
 
-    /// Refuses a secret with more tags or replicas than may be, or one secret more than may be in its region.
-    ///
-    /// # Errors
-    /// LimitExceeded.
+    /// Fails with LimitExceeded if a new secret would exceed the tag, replica or per-region secret quota.
     fn must_have_room_for(&self, command: &CreateSecret) -> Result<(), ApiError> {
         let with_code = |error| ApiError { code: ErrorCode::LimitExceeded, ..error };
         if command.tags.len() > self.quota(Quota::TagsPerSecret) {
@@ -397,8 +393,7 @@ impl State {
         self.must_take_replicas(&command.namespace, &command.name, None, &command.add_replicas).map_err(with_code)
     }
 
-    /// # Errors
-    /// LimitExceeded when the region has as many secrets as may be.
+    /// Fails with LimitExceeded if the region has reached its secret quota.
     pub(crate) fn must_take_one_more(&self, namespace: &Namespace) -> Result<(), ApiError> {
         let most = self.quota(Quota::SecretsPerRegion);
         let count = self.namespaces.get(namespace).map_or(0, |index| index.by_creation.len());
@@ -412,7 +407,7 @@ impl State {
     }
 }
 
-/// CreateSecret under a name that is taken: the same request again, or a refusal.
+/// Handles CreateSecret for an existing name. Succeeds only for an idempotent retry of the original request.
 fn created_before(secret: &Secret, command: &CreateSecret) -> Outcome {
     if secret.is_scheduled_for_deletion() {
         return Err(name_scheduled_for_deletion().into());
@@ -426,10 +421,10 @@ fn created_before(secret: &Secret, command: &CreateSecret) -> Outcome {
     }
 }
 
-/// Returns whether a version of that token has that value already.
+/// Returns whether the version with this token already has this value.
 ///
 /// # Errors
-/// ResourceExists when it has another one.
+/// Returns ResourceExists if it has a different value.
 fn was_written_before(secret: &Secret, token: &VersionId, value: &SealedValue) -> Result<bool, ApiError> {
     match secret.version(token).and_then(|entry| entry.version.value.as_ref()) {
         None => Ok(false),
@@ -438,7 +433,7 @@ fn was_written_before(secret: &Secret, token: &VersionId, value: &SealedValue) -
     }
 }
 
-/// Refuses a write that began on another version than the one which is current now.
+/// Rejects a conditional write if the current version is not the expected one.
 fn must_have_current(secret: &Secret, expected: Option<&VersionId>) -> Result<(), ApiError> {
     if expected.is_none() || secret.holder(&StagingLabel::Current) == expected {
         return Ok(());
@@ -447,7 +442,8 @@ fn must_have_current(secret: &Secret, expected: Option<&VersionId>) -> Result<()
     Err(ApiError::new(ErrorCode::PreconditionNotMet, text))
 }
 
-/// Returns whether two seals hold one value. The fingerprint covers the kind too; ciphertexts always differ.
+/// Returns whether two encrypted values have the same plaintext. Ciphertexts always differ, so this compares the
+/// fingerprints, which also cover the value kind.
 fn is_same(kept: &SealedValue, value: &SealedValue) -> bool {
     kept.kind == value.kind && bool::from(kept.fingerprint.ct_eq(&value.fingerprint))
 }
@@ -457,7 +453,7 @@ pub(crate) fn written(secret: &Secret, version: Option<VersionId>) -> Applied {
     Applied::Written { arn: secret.arn.clone(), name: secret.name.clone(), version, stages }
 }
 
-/// A placeholder with its value; everything else of it stays.
+/// Returns the placeholder version with its value and author filled in.
 fn filled(placeholder: &VersionEntry, value: SealedValue, author: Option<Arc<str>>) -> VersionEntry {
     let Version { part, ref id, created, value: _, sealed_under: _, author: _ } = *placeholder.version;
     let full = Arc::new(Version { part, id: id.clone(), created, value: Some(value), sealed_under: None, author });

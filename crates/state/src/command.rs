@@ -45,38 +45,36 @@ use crate::secrets::resource_policy::{DeleteResourcePolicy, PutResourcePolicy};
 use crate::secrets::secret::{KmsKeyId, SealedValue, SecretUid};
 use crate::state::State;
 
-/// A command on its way to the log, with the circumstances of its decision.
+/// A command to append to the log, with the context in which it was authorized.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
-    /// The id, drawn once: every attempt has the same.
+    /// Generated once and reused by every retry.
     pub id: ProposalId,
-    /// The principal that has asked for the command.
+    /// The principal that requested the command.
     pub principal: Principal,
-    /// The log index of the state on which the request was authenticated and authorized.
+    /// The log index of the state against which the request was authenticated and authorized.
     pub decided_at: u64,
-    /// The command.
     pub command: Command,
 }
 
-/// A proposal as it stands in the log.
+/// A proposal as it is stored in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
-    /// The proposal.
     pub proposal: Proposal,
-    /// Time by the leader's clock when it appended the proposal.
+    /// The leader's clock time when it appended the proposal.
     pub stamped: Timestamp,
 }
 
-/// Circumstances in which a command is carried out.
+/// The context in which a command is applied.
 #[derive(Clone, Copy)]
 pub(crate) struct By<'a> {
-    /// The principal that has asked for the command.
     pub(crate) principal: &'a Principal,
-    /// Log index of the command.
+    /// The command's log index.
     pub(crate) index: u64,
 }
 
-/// The level that a command of the list needs: the first one, a number, or the answer of a method of the command.
+/// Expands to the level that a command requires: the first level, a literal, or the result of one of the command's
+/// methods.
 macro_rules! level_of {
     ($command:ident) => {{
         let _ = $command;
@@ -91,7 +89,7 @@ macro_rules! level_of {
     };
 }
 
-/// Writes [`Command`], and what differs by its kind.
+/// Generates [`Command`] and the methods that dispatch on its variant.
 macro_rules! commands {
     (
         with_keys {
@@ -104,7 +102,7 @@ macro_rules! commands {
             )+
         }
     ) => {
-        /// A change of the state. `Debug` and `Display` show the kind only.
+        /// A state change. `Debug` and `Display` print only the variant name.
         #[derive(Clone, PartialEq, Eq)]
         pub enum Command {
             $($(#[$doc])* $kind($kind),)+
@@ -112,7 +110,6 @@ macro_rules! commands {
         }
 
         impl Command {
-            /// The variant's name.
             const fn name(&self) -> &'static str {
                 match self {
                     $(Self::$kind(_) => stringify!($kind),)+
@@ -120,7 +117,8 @@ macro_rules! commands {
                 }
             }
 
-            /// The secret that must be there for the command, and whose policy the decision rests on.
+            /// Returns the secret that the command targets. It must exist, and authorization depends on its resource
+            /// policy.
             pub const fn target(&self) -> Option<&SecretArn> {
                 match self {
                     $($(Self::$kind(command) => Some(&command.$target),)?)+
@@ -129,7 +127,7 @@ macro_rules! commands {
                 }
             }
 
-            /// The lowest level at which the log may have the command.
+            /// Returns the lowest level at which the command may be written to the log.
             pub fn level(&self) -> Level {
                 match self {
                     $(Self::$kind(command) => level_of!(command $($level)?),)+
@@ -137,7 +135,7 @@ macro_rules! commands {
                 }
             }
 
-            /// The keys that the command uses.
+            /// Returns the encryption keys that the command uses.
             pub(crate) fn uses(&self) -> Uses<'_> {
                 match self {
                     $(Self::$kind(command) => command.uses(),)+
@@ -147,7 +145,7 @@ macro_rules! commands {
         }
 
         impl State {
-            /// Carries out a command whose basis still holds.
+            /// Executes a command. The caller has checked that the state it was authorized against is unchanged.
             pub(crate) fn carry_out(&mut self, by: By<'_>, command: Command) -> Outcome {
                 match command {
                     $(Command::$kind(command) => {
@@ -164,143 +162,123 @@ macro_rules! commands {
     };
 }
 
-// Each command stands here with the function that carries it out. `apply` first checks that the basis of the decision
-// still holds. `on target` adds the secret in the member `target`, with its policy; `with_keys` adds the keys that
-// `keys/basis.rs` names.
+// Each entry pairs a command with the function that executes it. `apply` first checks that the state which the
+// authorization depended on is unchanged. `on target` extends that check to the secret in the `target` field and its
+// policy. `with_keys` extends it to the encryption keys that the command uses.
 //
-// `from 2` is for a command that came with level 2. A command that got a member or a variant later names a method
-// instead, which looks whether that is there. A command without `from` is of the first level.
+// `from 2` marks a command that was introduced in level 2. A command that gained a field or a variant later names a
+// method instead, which checks whether the addition is used. A command without `from` is available at the first level.
 commands! {
-    // These commands have a key wrap something, or change a key.
+    // Commands that change an encryption key or wrap something with one.
     with_keys {
-        /// CreateSecret, with or without a first version.
+        /// Creates a secret, with or without an initial version.
         CreateSecret: |state, by, command| state.create_secret(by.principal, command);
-        /// PutSecretValue.
         PutSecretValue on target from level: |state, by, command| state.put_secret_value(by.principal, command);
-        /// UpdateSecret, with or without a new version.
+        /// Updates a secret, with or without a new version.
         UpdateSecret on target from level: |state, by, command| state.update_secret(by.index, by.principal, command);
-        /// ReplicateSecretToRegions.
         ReplicateSecretToRegions on target: |state, by, command| state.replicate(by.index, &command);
-        /// Another change of a key.
+        /// Changes an existing encryption key.
         ChangeKey: |state, by, command| state.change_key(by.index, by.principal, command);
-        /// CreateAlias.
         CreateAlias: |state, by, command| state.create_alias(by.index, command);
-        /// UpdateAlias.
         UpdateAlias: |state, by, command| state.update_alias(by.index, command);
-        /// New wraps after a rotation of a key.
+        /// Rewraps data keys after a key rotation.
         RewrapDataKeys: |state, _, command| state.rewrap_data_keys(command);
-        /// Wraps that a replica lacks.
+        /// Adds the wrapped data keys that a replica is missing.
         WrapForReplica: |state, _, command| state.wrap_for_replica(command);
     }
     without_keys {
-        /// The first command of a cluster; a second one is refused.
+        /// Initializes the cluster. Rejected if the cluster is already initialized.
         Bootstrap from level: |state, by, command| state.bootstrap(by.index, command);
-        /// DeleteSecret, with a window or at once.
+        /// Deletes a secret, immediately or after a recovery window.
         DeleteSecret on target: |state, _, command| state.delete_secret(&command);
-        /// UpdateSecretVersionStage.
         UpdateSecretVersionStage on target:
             |state, by, command| state.update_secret_version_stage(by.principal, &command);
-        /// RestoreSecret.
         RestoreSecret on target: |state, _, command| state.restore_secret(&command);
-        /// TagResource.
         TagResource on target: |state, _, command| state.tag_resource(command);
-        /// UntagResource.
         UntagResource on target: |state, _, command| state.untag_resource(&command);
-        /// The day of a GetSecretValue: LastAccessedDate.
+        /// Updates `LastAccessedDate` after `GetSecretValue` calls.
         Touch: |state, _, command| Ok(state.touch(&command));
-        /// The removal of secrets whose deletion windows have ended.
+        /// Removes secrets whose recovery windows have expired.
         Purge: |state, _, command| Ok(state.purge_due(&command));
-        /// The report of a node's boots.
+        /// Reports a node's boots.
         RegisterBoot: |state, _, command| state.register_boot(&command);
-        /// The end of a data directory that lacks what it had acknowledged.
+        /// Excludes a data directory that has lost acknowledged data.
         MarkReverted: |state, _, command| state.mark_reverted(command);
-        /// PutResourcePolicy.
         PutResourcePolicy on target: |state, by, command| state.put_resource_policy(by.index, command);
-        /// DeleteResourcePolicy.
         DeleteResourcePolicy on target: |state, by, command| state.delete_resource_policy(by.index, &command);
-        /// RemoveRegionsFromReplication.
         RemoveRegionsFromReplication on target: |state, by, command| state.remove_regions(by.index, &command);
-        /// StopReplicationToReplica.
         StopReplicationToReplica on target: |state, by, command| state.stop_replication(by.index, &command);
-        /// RotateSecret.
         RotateSecret on target: |state, _, command| state.rotate_secret(command);
-        /// CancelRotateSecret.
         CancelRotateSecret on target: |state, _, command| state.cancel_rotate_secret(&command);
-        /// CreateKey, or the service's own key of a region.
+        /// Creates a customer managed key, or a region's service-managed key.
         CreateKey: |state, by, command| state.create_key(by.index, command);
-        /// DeleteAlias.
         DeleteAlias: |state, by, command| state.delete_alias(by.index, &command);
-        /// The end of keys whose deletion windows have ended.
+        /// Destroys keys whose deletion windows have expired.
         PurgeKeys: |state, by, command| Ok(state.purge_keys(by.index, &command));
-        /// Another keyring for all nodes.
+        /// Distributes a new keyring to all nodes.
         SetKeyring: |state, by, command| state.set_keyring(by.index, command);
-        /// Seals keys again under a newer barrier term.
+        /// Re-encrypts stored keys under a newer barrier key term.
         Reseal from level: |state, by, command| Ok(state.reseal(by.index, command));
-        /// A change of an identity.
+        /// Changes an IAM identity.
         ChangeIdentity: |state, by, command| state.change_identity(by.index, command);
-        /// The last uses of access keys.
+        /// Records when access keys were last used.
         KeysUsed: |state, _, command| Ok(state.keys_used(command));
-        /// Another value for a quota.
         SetQuota: |state, _, command| state.set_quota(command);
-        /// A change of a tenant's account.
+        /// Changes a tenant account.
         ChangeAccount: |state, by, command| state.change_account(by.index, command);
-        /// The removal of data of closed accounts whose windows have ended.
+        /// Removes the data of closed accounts whose recovery windows have expired.
         PurgeAccount: |state, by, command| Ok(state.purge_account(by.index, &command));
-        /// A change of a rotation under way.
+        /// Updates a rotation that is in progress.
         ChangeRotation on target: |state, _, command| state.change_rotation(command);
-        /// A new rotator.
         CreateRotator: |state, _, command| state.create_rotator(command);
-        /// The end of a rotator.
         DeleteRotator: |state, _, command| state.delete_rotator(command);
-        /// The end of a node's audit trail.
+        /// Records the head of a node's audit trail.
         AnchorTrail: |state, _, command| state.anchor_trail(&command);
-        /// The beginning of the history that watches resume in.
+        /// Starts the change history that watches resume from.
         BeginHistory: |state, by, command| state.begin_history(by.index, &command);
-        /// Another level. Members that do not know it have to be kept from it before it is proposed.
+        /// Changes the level. Before proposing this, the caller must make sure that no member without support for the
+        /// new level receives it.
         SetLevel: |state, _, command| state.set_level(&command);
-        /// The end of what was remembered for long enough.
+        /// Garbage-collects old proposal results and tombstones.
         Forget from 2: |state, _, command| Ok(state.forget(&command));
-        /// New authorities of the cluster.
+        /// Installs new cluster CAs.
         SetAuthorities from 2: |state, _, command| state.set_authorities(command);
-        /// The end of the trust in a former authority.
+        /// Stops trusting a previous CA.
         DropAuthority from 2: |state, _, command| state.drop_authority(command);
-        /// A member's report of its certificates.
+        /// Reports a member's certificates.
         NoteCertificates from 2: |state, _, command| state.note_certificates(command);
-        /// Another authority of clients, or one less.
+        /// Adds or removes a client CA.
         ChangeClientAuthority from 2: |state, _, command| state.change_client_authority(command);
-        /// The end of the hold that follows a founding.
+        /// Resumes rotations and scheduled deletions after a restore.
         Resume from 2: |state, _, command| state.end_hold(&command);
-        /// Another schedule of backups, or the end of it.
+        /// Sets or removes the backup schedule.
         SetBackupSchedule from level: |state, by, command| state.set_backup_schedule(by.index, command);
-        /// The result of a backup.
+        /// Records the result of a backup.
         NoteBackup from 2: |state, _, command| state.note_backup(command);
-        /// Changes of alarms.
+        /// Creates, updates or deletes alarms.
         EditAlarms from level: |state, by, command| state.edit_alarms(by.index, command);
-        /// A change of a topic.
         PutTopic from level: |state, by, command| state.put_topic(by.index, command);
-        /// A message for a topic.
         Publish from 2: |state, _, command| state.publish(command);
-        /// Messages that receivers have got.
+        /// Records the results of message deliveries.
         NoteDeliveries from level: |state, _, command| Ok(state.note_deliveries(command));
-        /// A change of a metric filter.
         PutMetricFilter from 2: |state, _, command| state.put_metric_filter(command);
-        /// Points of metrics.
+        /// Adds metric data points.
         PutPoints from 2: |state, _, command| state.put_points(command);
-        /// Sums over records of the audit trail.
+        /// Adds metrics and usage aggregated from audit records.
         CountRecords from 2: |state, _, command| state.count_records(command);
-        /// The end of what monitoring has kept for long enough.
+        /// Downsamples or removes monitoring data that is past its retention period.
         TidyMonitoring from 2: |state, _, command| Ok(state.tidy_monitoring(&command));
-        /// A change of a user's password.
+        /// Changes a user's password.
         PutLoginProfile from 2: |state, by, command| state.put_login_profile(by.index, command);
-        /// A password that somebody has typed.
+        /// Records the result of a password attempt.
         NotePassword from 2: |state, _, command| state.note_password(&command);
-        /// The end of a session of the console.
+        /// Signs out of a console session.
         EndSession from 2: |state, _, command| state.end_session(command);
     }
 }
 
 impl Command {
-    /// The kind's name, for logs and metrics.
+    /// Returns the operation name for logs and metrics.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::ChangeKey(command) => command.change.kind(),
@@ -323,71 +301,69 @@ impl fmt::Debug for Command {
     }
 }
 
-/// The root principal and the keys that a new cluster starts with. All `sealed` members are barrier records.
+/// Initializes a cluster with its root principal and keys. Secret fields are encrypted under the encryption barrier.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Bootstrap {
     /// The first account.
     pub account: AccountId,
-    /// The root access key's public half.
+    /// The ID of the root access key.
     pub access_key_id: AccessKeyId,
-    /// The root access key's secret half, sealed.
+    /// The root secret access key, encrypted.
     pub access_key_secret: Arc<[u8]>,
     /// The URI SAN of the root client certificate.
     pub root_certificate_uri: Arc<str>,
-    /// The key of the HMAC that compares values without seeing them, sealed.
+    /// The HMAC key used to compare secret values without decrypting them, encrypted.
     pub idempotency_key: Arc<[u8]>,
-    /// The default encryption key's id.
     pub default_key: KeyId,
-    /// The default encryption key's first material, sealed.
+    /// The default encryption key's initial key material, encrypted.
     pub default_key_material: Arc<[u8]>,
-    /// The level that the cluster begins with.
+    /// The cluster's initial level.
     pub level: Level,
 }
 
 impl Bootstrap {
-    /// See [`Command::level`]: releases before levels read a cluster that begins with the first one.
+    /// See [`Command::level`]. Releases that predate levels can read a cluster that starts at the first level.
     const fn level(&self) -> Level {
         self.level
     }
 }
 
-/// A new secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CreateSecret {
-    /// Account and region of the request.
     pub namespace: Namespace,
-    /// The name, unique in the namespace among live and scheduled secrets.
+    /// Must be unique in the namespace, including among secrets that are scheduled for deletion.
     pub name: SecretName,
-    /// The ARN, its suffix drawn by the proposer.
+    /// The ARN, with a random suffix generated by the proposer.
     pub arn: SecretArn,
-    /// The ClientRequestToken.
+    /// The `ClientRequestToken`.
     pub token: VersionId,
-    /// The description; never empty.
+    /// Never an empty string.
     pub description: Option<Arc<str>>,
-    /// Absent for the default key.
+    /// `None` selects the default key.
     pub kms_key_id: Option<KmsKeyId>,
-    /// Absent and empty are the same at creation.
+    /// At creation, an empty list is equivalent to no tags.
     pub tags: Vec<Tag>,
-    /// The alias that the request has named the key by; gone or of another key by now means Conflict.
+    /// The alias that the request used for the key. The command fails with `Conflict` if the alias has since been
+    /// deleted or retargeted.
     pub key_alias: Option<AliasName>,
-    /// The first version's value, sealed under `arn` and `token`, with wraps for the replicas that it is to have.
+    /// The initial value, encrypted for `arn` and `token`, with the data key also wrapped for each new replica.
     pub value: Option<SealedValue>,
     /// The regions to replicate the secret to.
     pub add_replicas: AddReplicas,
 }
 
-/// A new version of a secret.
+/// Adds a version to a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PutSecretValue {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// Resolved by the proposer. The command fails with `Conflict` if the secret no longer exists.
     pub target: SecretArn,
-    /// The ClientRequestToken.
+    /// The `ClientRequestToken`.
     pub token: VersionId,
-    /// The value, sealed under `target` and `token`, with wraps for the replicas.
+    /// The value, encrypted for `target` and `token`, with the data key also wrapped for each replica.
     pub value: SealedValue,
-    /// Labels for the new version; AWSCURRENT where the request names none.
+    /// The staging labels for the new version. AWSCURRENT if the request specified none.
     pub stages: Vec<StagingLabel>,
-    /// The version that must be AWSCURRENT.
+    /// If set, the write succeeds only if this version is AWSCURRENT.
     pub expected_current: Option<VersionId>,
 }
 
@@ -397,45 +373,43 @@ impl PutSecretValue {
     }
 }
 
-/// The way in which a secret is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeleteMode {
-    /// Scheduled: readable again after RestoreSecret until that many days have passed.
+    /// Schedules the deletion. `RestoreSecret` can cancel it until the recovery window expires.
     Window {
         /// 7 to 30.
         days: u32,
     },
-    /// At once; the name is free in the same command.
+    /// Deletes the secret immediately. The same command frees its name.
     Force,
 }
 
-/// The end of a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DeleteSecret {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// Resolved by the proposer. The command fails with `Conflict` if the secret no longer exists.
     pub target: SecretArn,
-    /// With a window or at once.
     pub mode: DeleteMode,
 }
 
-/// New metadata of a secret, a new AWSCURRENT version, or both.
+/// Updates a secret's metadata, adds a new AWSCURRENT version, or both.
 #[derive(Clone, PartialEq, Eq)]
 pub struct UpdateSecret {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// Resolved by the proposer. The command fails with `Conflict` if the secret no longer exists.
     pub target: SecretArn,
-    /// The ClientRequestToken; it means something only together with a value.
+    /// The `ClientRequestToken`. Ignored unless there is a value.
     pub token: VersionId,
-    /// Absent to leave the description as it is, empty to remove it.
+    /// `None` keeps the description, and an empty string removes it.
     pub description: Option<Arc<str>>,
-    /// Absent to leave the key as it is, empty for the default key.
+    /// `None` keeps the key, and an empty ID selects the default key.
     pub kms_key_id: Option<KmsKeyId>,
-    /// The alias that the request has named the key by; gone or of another key by now means Conflict.
+    /// The alias that the request used for the key. The command fails with `Conflict` if the alias has since been
+    /// deleted or retargeted.
     pub key_alias: Option<AliasName>,
-    /// The new version's value, sealed under `target` and `token`, with wraps for the replicas.
+    /// The new value, encrypted for `target` and `token`, with the data key also wrapped for each replica.
     pub value: Option<SealedValue>,
-    /// The labelled versions under the new key; absent to leave them under their present one.
+    /// The data keys of the labelled versions, wrapped with the new key. `None` leaves them under their current key.
     pub rewrap: Option<VersionWraps>,
-    /// The version that must be AWSCURRENT.
+    /// If set, the write succeeds only if this version is AWSCURRENT.
     pub expected_current: Option<VersionId>,
 }
 
@@ -445,69 +419,67 @@ impl UpdateSecret {
     }
 }
 
-/// The move of one staging label.
+/// Moves or removes one staging label.
 #[derive(Clone, PartialEq, Eq)]
 pub struct UpdateSecretVersionStage {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// Resolved by the proposer. The command fails with `Conflict` if the secret no longer exists.
     pub target: SecretArn,
-    /// The label.
     pub label: StagingLabel,
-    /// The version that gets it.
+    /// The version to attach the label to.
     pub move_to: Option<VersionId>,
-    /// The version that the caller believes to have it.
+    /// The version that the caller expects to have the label.
     pub remove_from: Option<VersionId>,
 }
 
-/// The end of a deletion window before its time.
+/// Cancels a scheduled deletion.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RestoreSecret {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// Resolved by the proposer. The command fails with `Conflict` if the secret no longer exists.
     pub target: SecretArn,
 }
 
-/// Tags that a secret gets, or whose values it changes.
+/// Adds tags to a secret or overwrites their values.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TagResource {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// Resolved by the proposer. The command fails with `Conflict` if the secret no longer exists.
     pub target: SecretArn,
-    /// Each key once.
+    /// Tag keys are unique.
     pub tags: Vec<Tag>,
 }
 
-/// Tags that a secret loses.
+/// Removes tags from a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct UntagResource {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// Resolved by the proposer. The command fails with `Conflict` if the secret no longer exists.
     pub target: SecretArn,
-    /// The keys of the tags. Keys that the secret does not have make no difference.
+    /// Tag keys that the secret does not have are ignored.
     pub keys: Vec<Arc<str>>,
 }
 
-/// Reads of one UTC day, each the first one of its version or of its secret.
+/// Records the first reads of secrets and versions on one UTC day.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Touch {
-    /// The day, by the clock of the node that answered the reads.
+    /// The day, according to the clock of the node that served the reads.
     pub day: Timestamp,
     /// The secrets and versions that were read.
     pub entries: Vec<Access>,
 }
 
-/// A version that was read. The numbers are never used again, so it needs no name.
+/// A version that was read. UIDs and parts are never reused, so no name is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Access {
-    /// The secret.
     pub secret: SecretUid,
-    /// The part of the version's record.
+    /// The part number in the key of the version's record.
     pub part: u64,
 }
 
-/// Secrets whose deletion windows have ended, to be removed for good.
+/// Permanently removes secrets whose recovery windows have expired.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Purge {
-    /// The secrets; those that are restored or gone by now stay as they are.
+    /// Secrets that have since been restored or removed are skipped.
     pub secrets: Vec<SecretUid>,
-    /// The time that a quorum of the nodes agreed on when this was proposed. Only windows that end before it have
-    /// ended.
+    /// The time that a quorum of nodes agreed on when this was proposed. Only windows that end before this time count
+    /// as expired.
     pub not_after: Timestamp,
 }
 

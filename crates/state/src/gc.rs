@@ -1,25 +1,26 @@
-//! The end of what the state remembers for a while: results of proposals, and secrets that are gone.
+//! Garbage collection of proposal results and of the tombstones of deleted secrets.
 //!
-//! New ones push old ones out. A cluster that has become idle has hardly any: it would keep the last ones for long, in
-//! its memory and on its disks. So the leader proposes [`Forget`] while there is something to forget.
+//! New entries normally evict old ones. An idle cluster creates almost no new entries, and would keep the last ones in
+//! memory and on disk for a long time. The leader therefore proposes [`Forget`] as long as there is garbage to collect.
 
 use types::{Timestamp, limits};
 
 use crate::outcome::Applied;
 use crate::state::State;
 
-/// Results that are not worth a command, which leaves a result too.
+/// Up to this many old results do not justify a command, which would leave a result of its own.
 const FEW_RESULTS: usize = 16;
 
-/// The end of the oldest results and of secrets that are gone for too long, as many as one command ends.
+/// Removes one batch of old proposal results and expired tombstones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forget {
-    /// Log index of the last result that is not needed any more. See [`crate::Proposals`] for a retry that comes later.
+    /// The log index of the last result that is no longer needed. See [`crate::Proposals`] for how later retries are
+    /// handled.
     pub results_through: u64,
 }
 
 impl State {
-    /// Returns whether [`Forget`] is worth a command at a time.
+    /// Returns `true` if there is enough garbage at `now` to justify a [`Forget`] command.
     pub fn has_to_forget(&self, results_through: u64, now: Timestamp) -> bool {
         self.proposals.has_more_than(FEW_RESULTS, results_through) || self.changes.is_oldest_outdated(now)
     }

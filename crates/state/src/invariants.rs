@@ -1,6 +1,6 @@
-//! Invariants of every state. They are checked after a state was loaded, and by tests after every command.
+//! State invariants. They are checked after loading a state, and by tests after every command.
 //!
-//! Bounds that may be configured one day are not here: a state must stay loadable when a quota is lowered.
+//! Limits that may become configurable are not invariants, because a state must still load after a quota is lowered.
 
 use std::collections::BTreeSet;
 
@@ -10,23 +10,19 @@ use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 
-/// An invariant that does not hold, and the record where that shows.
+/// A violated invariant, and the record that violates it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("record {key:?} {why}")]
 pub struct BrokenInvariant {
-    /// The record.
     pub key: RecordKey,
-    /// The fault of the record.
+    /// What is wrong with the record.
     pub why: &'static str,
 }
 
 type Checked = Result<(), BrokenInvariant>;
 
 impl State {
-    /// Checks every invariant; the cost is that of the whole state.
-    ///
-    /// # Errors
-    /// The first invariant that does not hold.
+    /// Checks all invariants and returns the first violation. The cost is proportional to the size of the state.
     pub fn invariants(&self) -> Checked {
         self.invariants_of_the_whole()?;
         for (uid, secret) in &self.secrets {
@@ -38,7 +34,7 @@ impl State {
         Ok(())
     }
 
-    /// Checks what is not about one secret, which costs little.
+    /// Checks the invariants that are not specific to one secret. This is comparatively cheap.
     pub(crate) fn invariants_of_the_whole(&self) -> Checked {
         self.invariant_nothing_is_before_the_cluster()?;
         self.invariant_numbers_are_used_once()?;
@@ -53,7 +49,7 @@ impl State {
         self.replicas.shown.iter().try_for_each(|(uid, shown)| self.invariant_secret_is_found(*uid, shown))
     }
 
-    /// Checks what one secret says.
+    /// Checks the internal consistency of one secret.
     pub(crate) fn invariants_of_secret(&self, secret: &Secret) -> Checked {
         invariant_each_label_is_on_one_existing_version(secret)?;
         invariant_versions_are_in_order(secret)?;
@@ -61,7 +57,7 @@ impl State {
         self.invariant_dates_are_in_order(secret)
     }
 
-    /// Nothing but log time, the memory of proposals and the boots of nodes exists before the cluster.
+    /// Before bootstrap, the state holds only log time, proposal results and boot records.
     fn invariant_nothing_is_before_the_cluster(&self) -> Checked {
         let may_be_there = |kind| matches!(kind, RecordKind::Counters | RecordKind::Proposal | RecordKind::NodeBoot);
         let mut others = RecordKind::all().filter(|kind| !may_be_there(*kind));
@@ -69,7 +65,7 @@ impl State {
         require(holds, || RecordKey::single(RecordKind::Cluster), "is missing")
     }
 
-    /// A number names one record, and all of them are below the next one.
+    /// UIDs are unique and below `next_uid`.
     fn invariant_numbers_are_used_once(&self) -> Checked {
         let mut used = BTreeSet::new();
         let kinds = RecordKind::all().filter(|kind| kind.draws_numbers());
@@ -84,7 +80,7 @@ impl State {
         require(below, || RecordKey::numbered(RecordKind::Secret, highest), "has a number that was never drawn")
     }
 
-    /// A secret or a replica is found by its number, its name, its ARN and the end of its window.
+    /// Every secret and replica is indexed by UID, name, ARN and, if scheduled for deletion, deletion date.
     fn invariant_secret_is_found(&self, uid: SecretUid, secret: &Secret) -> Checked {
         let index = self.namespaces.get(&secret.namespace);
         let found = secret.uid == uid
@@ -95,7 +91,7 @@ impl State {
         require(scheduled, || key_of(secret), "is not found by the end of its deletion window")
     }
 
-    /// The indexes have as many entries as there are secrets and replicas.
+    /// The indexes have exactly one entry per secret or replica.
     fn invariant_indexes_hold_nothing_else(&self) -> Checked {
         let found = self.secrets.len() + self.replicas.shown.len();
         let named: usize = self.namespaces.values().map(|index| index.by_name.len()).sum();
@@ -107,7 +103,7 @@ impl State {
         require(alike, || RecordKey::single(RecordKind::Secret), "is outnumbered by entries of an index")
     }
 
-    /// Results are in the order of their times, and nothing else is found by a proposal.
+    /// Proposal results are in time order, and the ID index has no extra entries.
     fn invariant_memory_of_proposals_is_in_order(&self) -> Checked {
         let memory = &self.proposals;
         let is_in_order = memory.by_index.values().is_sorted_by_key(|result| result.at);
@@ -115,7 +111,7 @@ impl State {
         require(holds, || RecordKey::single(RecordKind::Proposal), "is not in the order of time, or found twice")
     }
 
-    /// An account is there as long as anything is of it.
+    /// Every account that owns a secret, key or identity exists.
     fn invariant_things_are_of_accounts(&self) -> Checked {
         let of_secrets = self.namespaces.keys().map(|namespace| namespace.account);
         let of_keys = self.keys.by_id.values().map(|key| key.account);
@@ -123,8 +119,8 @@ impl State {
         require(owners.all(|id| self.has_account(id)), || RecordKey::single(RecordKind::Account), "is missing")
     }
 
-    /// No change is before the creation, and nothing was made after log time. A replica that became a secret may be
-    /// younger than the versions that it had then.
+    /// A secret's last change is not before its creation, and nothing was created after log time. A promoted replica
+    /// may be newer than the versions that it inherited.
     fn invariant_dates_are_in_order(&self, secret: &Secret) -> Checked {
         let made = secret.versions.iter().all(|entry| entry.version.created <= self.time);
         let holds = made && secret.created <= secret.last_changed && secret.created <= self.time;
@@ -132,7 +128,7 @@ impl State {
     }
 }
 
-/// Labels are sorted, each once, and their holders exist.
+/// Labels are sorted and unique, and refer to existing versions.
 fn invariant_each_label_is_on_one_existing_version(secret: &Secret) -> Checked {
     let once = secret.labels.is_sorted_by(|(a, _), (b, _)| a < b);
     require(once, || key_of(secret), "has labels that are not sorted or not unique")?;
@@ -140,7 +136,7 @@ fn invariant_each_label_is_on_one_existing_version(secret: &Secret) -> Checked {
     require(held, || key_of(secret), "has a label on a version that does not exist")
 }
 
-/// Versions are in the order of their parts, which are below the next one; no two have one id.
+/// Versions are sorted by part, all parts are below `next_part`, and version IDs are unique.
 fn invariant_versions_are_in_order(secret: &Secret) -> Checked {
     let sorted = secret.versions.iter().is_sorted_by(|a, b| a.version.part < b.version.part);
     let below = secret.versions.last().is_none_or(|last| last.version.part < secret.next_part);
@@ -150,7 +146,7 @@ fn invariant_versions_are_in_order(secret: &Secret) -> Checked {
     require(ids.is_sorted_by(|a, b| a < b), || key_of(secret), "has two versions of one id")
 }
 
-/// A secret that has a labelled value has AWSCURRENT.
+/// A secret with a labelled value has an AWSCURRENT version.
 fn invariant_a_labelled_value_means_a_current_one(secret: &Secret) -> Checked {
     let holds = !secret.has_labelled_value() || secret.holder(&StagingLabel::Current).is_some();
     require(holds, || key_of(secret), "has a labelled value and no AWSCURRENT")

@@ -1,23 +1,23 @@
-//! The deterministic core: [`Command`], [`State`] and [`State::apply`].
+//! The deterministic replicated state machine: [`Command`], [`State`] and [`State::apply`].
 //!
-//! Every node feeds the same commands in the same order and must come to the same state, so nothing here
-//! reads a clock, draws randomness, does I/O or iterates a hash map: time, ids, nonces and ciphertexts
-//! arrive inside the command. The state holds ciphertext and metadata only; it never sees a value or a key.
+//! Every node applies the same commands in the same order and must reach the same state. Nothing here reads a clock,
+//! generates randomness, performs I/O or iterates over a hash map: timestamps, IDs, nonces and ciphertexts arrive
+//! inside the command. The state holds only ciphertext and metadata, and never sees a plaintext value or key.
 //!
-//! `apply` is total. A refusal is a replicated value ([`Refusal`]); a broken invariant is a bug and stops the node. Not
-//! here: the form of commands and records on disk (`storage`), permissions of callers (`service`, `policy`), and every
-//! key (`key-service`).
+//! `apply` is total. A rejection is a replicated value ([`Refusal`]), whereas a broken invariant is a bug and stops the
+//! node. This crate does not cover the on-disk encoding of commands and records (`storage`), authorization (`service`,
+//! `policy`) or cryptographic keys (`key-service`).
 //!
 //! # Levels
-//! What a command, a record or a member that is new may do depends on the level of the state: see `level.rs`.
+//! New commands, records and fields are gated by the state's cluster version. See [`Level`].
 //!
 //! # Records
-//! The state is stored as records, each written when it has changed. `crates/README.md` has the steps for a new kind
-//! of record.
+//! The state is persisted as records, each of which is written only when it has changed. `crates/README.md` lists the
+//! steps for adding a kind of record.
 
-#![warn(missing_docs, clippy::iter_over_hash_type, clippy::float_arithmetic)]
+#![warn(clippy::iter_over_hash_type, clippy::float_arithmetic)]
 
-/// Makes `Debug` show the name of a type and none of its content.
+/// Implements `Debug` to print only the type name, never the contents.
 macro_rules! debug_as_name {
     ($($name:ident),+ $(,)?) => {
         $(impl std::fmt::Debug for $name {
@@ -28,16 +28,17 @@ macro_rules! debug_as_name {
     };
 }
 
-/// Gives an id of 16 drawn bytes its text, which is 32 hexadecimal digits.
+/// Implements parsing and formatting, as 32 hexadecimal digits, for a random 16-byte ID.
 macro_rules! drawn_id {
     ($name:ident) => {
         impl $name {
-            /// Reads the id from the wire; `None` for a sender that has none.
+            /// Decodes the ID from its wire form. Returns `None` unless it is 16 bytes long, for example if the sender
+            /// has no ID.
             pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
                 bytes.try_into().ok().map(Self)
             }
 
-            /// Reads the 32 hexadecimal digits that `Display` writes.
+            /// Parses the 32 hexadecimal digits that `Display` writes.
             pub fn from_text(text: &str) -> Option<Self> {
                 u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32).map(|id| Self(id.to_be_bytes()))
             }

@@ -1,4 +1,4 @@
-//! Outcomes of commands, the same on every node.
+//! Command outcomes, which are identical on every node.
 
 use types::{ApiError, KeyId, SecretArn, SecretName, StagingLabel, Timestamp, VersionId};
 
@@ -6,116 +6,105 @@ use crate::iam::{IdentityApplied, IdentityRefusal};
 use crate::kms::{GrantId, KeyRefusal};
 use crate::secrets::replication::RegionStatus;
 
-/// The result that is remembered under the proposal id.
+/// The result of a command, stored under its proposal ID.
 pub type Outcome = Result<Applied, Refusal>;
 
-/// A command that was carried out (or had been before, by the same token).
+/// The result of a command that succeeded, either now or earlier with the same client token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// The cluster has its root principal and keys.
+    /// The cluster was initialized with its root principal and keys.
     Bootstrapped,
     /// A secret was created or changed.
     Written {
-        /// Of the secret that the caller now has: the existing one where a token was used again.
+        /// The secret's ARN. For a reused client token, this is the existing secret's.
         arn: SecretArn,
-        /// The secret's name.
         name: SecretName,
-        /// The version of the value that the command carried; absent where it carried none.
+        /// The version of the value in the command, or `None` if it had no value.
         version: Option<VersionId>,
-        /// The labels that are on that version now, in the order AWSCURRENT, AWSPENDING, AWSPREVIOUS, others by text.
+        /// The labels now on that version: AWSCURRENT, AWSPENDING and AWSPREVIOUS first, then the others in
+        /// lexicographic order.
         stages: Vec<StagingLabel>,
     },
-    /// A secret's replication changed, or a secret that has one was created.
+    /// A secret's replication changed, or a secret was created with replicas.
     Replicated {
         /// The primary's ARN.
         arn: SecretArn,
-        /// The name.
         name: SecretName,
         /// As in [`Self::Written`].
         version: Option<VersionId>,
-        /// All regions that it is replicated to now.
+        /// All regions that the secret is now replicated to.
         regions: Vec<RegionStatus>,
     },
     /// A secret was scheduled for deletion or deleted.
     Deleted {
-        /// The secret's ARN.
         arn: SecretArn,
-        /// The secret's name.
         name: SecretName,
-        /// The end of the window; now for a forced delete.
+        /// The end of the recovery window, or the current time for a forced deletion.
         deletion_date: Timestamp,
     },
-    /// The reads are dated.
+    /// Last-accessed or last-used dates were updated.
     Touched,
-    /// The secrets whose windows have ended, or what was remembered for long enough, are gone.
+    /// Expired data was removed, such as secrets whose recovery windows have expired.
     Purged,
-    /// The report of a node, the level of the cluster, or an authority is noted.
+    /// A node's report, or a change to cluster metadata such as the level or a CA, was recorded.
     BootNoted,
-    /// A key, or an alias of it, was made, changed, or was that way already.
-    KeyChanged {
-        /// The key.
-        key: KeyId,
-    },
+    /// A key or alias was created or changed, or was already in the requested state.
+    KeyChanged { key: KeyId },
     /// A key was scheduled for deletion.
     KeyDeletionScheduled {
-        /// The key.
         key: KeyId,
-        /// The end of the window.
+        /// The end of the deletion window.
         deletion_date: Timestamp,
     },
-    /// A key has new material.
+    /// A key was rotated.
     KeyRotated {
-        /// The key.
         key: KeyId,
-        /// The number of the material.
+        /// The new key material version.
         material: u32,
     },
-    /// A grant was made, or one that says the same under a name was there.
+    /// A grant was created, or an identical named grant already existed.
     Granted {
-        /// The key.
         key: KeyId,
-        /// The grant that the caller now has.
+        /// The new or existing grant.
         grant: GrantId,
     },
-    /// Versions have new wraps of their data keys.
+    /// Data keys were rewrapped.
     Rewrapped {
-        /// Number of versions.
+        /// The number of versions affected.
         count: u64,
     },
-    /// Keys are sealed under a newer barrier term.
+    /// Keys were re-encrypted under a newer barrier key term.
     Resealed,
-    /// An identity was changed, or was that way already.
+    /// An identity was changed, or was already in the requested state.
     Identity(IdentityApplied),
-    /// The nodes are to have another keyring.
-    KeyringSet {
-        /// The revision.
-        revision: u64,
-    },
-    /// A quota has the value that it was given.
+    /// A new keyring was set.
+    KeyringSet { revision: u64 },
+    /// A quota was set.
     QuotaSet,
-    /// An account was made, closed or opened again.
+    /// An account was created, closed or reopened.
     AccountChanged,
-    /// A rotator is there, or is there no more, as was asked for.
+    /// A rotator was created or deleted.
     RotatorChanged,
-    /// There is a history of changes.
+    /// The change history has started.
     HistoryBegun,
-    /// A command of level 2 that has nothing to tell was carried out.
+    /// A level 2 command succeeded with nothing to report.
     Noted,
 }
 
-/// A command that changed nothing.
+/// Why a command was rejected. A rejected command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// The basis of the command has changed since `decided_at`: the proposer decides again.
+    /// State that the command depends on has changed since `decided_at`. The proposer must evaluate the request again.
     Conflict,
-    /// The decision is older than the memory of proposal results, so it is not known whether an earlier
-    /// attempt was applied. A first attempt is decided again; a retry is answered as unknown.
+    /// The command predates the retained proposal results, so it is unknown whether an earlier attempt was applied. A
+    /// first attempt is evaluated again, and a retry is reported as having an unknown outcome.
     Forgotten,
-    /// The caller's error.
+    /// A client error.
     Api(ApiError),
-    /// The caller's error, to be put into the words of the operation: of the key's own, or of a secret's.
+    /// A client error about an encryption key. The service words it for the operation, which may be on the key or on a
+    /// secret.
     Key(KeyRefusal),
-    /// The caller's error, to be put into words that name the identity.
+    /// A client error about an identity. The service words it and adds the identity's name.
     Identity(IdentityRefusal),
 }
 

@@ -1,4 +1,4 @@
-//! The bounded memory of proposal results, which makes retries harmless.
+//! A bounded table of recent proposal results, which makes retries idempotent.
 
 use imbl::OrdMap;
 use types::{ProposalId, Timestamp, limits};
@@ -7,26 +7,24 @@ use crate::outcome::Outcome;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// One remembered result.
+/// The stored result of one proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProposalResult {
     /// The log index at which the command was applied.
     pub index: u64,
     /// The log time at which it was applied.
     pub at: Timestamp,
-    /// The proposal.
     pub proposal: ProposalId,
-    /// The result.
     pub outcome: Outcome,
 }
 
-/// Results of recent proposals, bounded by count and by age in log time.
+/// The results of recent proposals, bounded by count and by age in log time.
 ///
 /// # Correctness
-/// `forgotten_through` is the highest log index whose result was dropped. A command that was decided on a
-/// state at or after it cannot have an earlier attempt whose result is gone, because that attempt was applied
-/// after the decision. Older commands are refused as [`crate::Refusal::Forgotten`], so a retry can never
-/// be applied twice, however late it comes.
+/// `forgotten_through` is the highest log index whose result was evicted. A command that was authorized at or after
+/// that index cannot have an earlier attempt with an evicted result, because any attempt is applied after the
+/// authorization. Older commands are rejected with [`crate::Refusal::Forgotten`], so a retry is never applied twice,
+/// however late it arrives.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Proposals {
     pub(crate) by_index: Table<ProposalResult>,
@@ -35,33 +33,31 @@ pub struct Proposals {
 }
 
 impl Proposals {
-    /// The result of a proposal, while it is remembered.
+    /// Returns the result of a proposal, unless it has been evicted.
     pub fn result(&self, proposal: &ProposalId) -> Option<&ProposalResult> {
         let index = self.by_id.get(proposal)?;
         self.by_index.get(index).map(AsRef::as_ref)
     }
 
-    /// Returns whether an earlier attempt of a command that was decided at that index may have been forgotten.
+    /// Returns `true` if a command authorized at `decided_at` may have an earlier attempt whose result was evicted.
     pub const fn may_have_forgotten(&self, decided_at: u64) -> bool {
         decided_at < self.forgotten_through
     }
 
-    /// The highest log index whose result was dropped; 0 when none was.
+    /// Returns the highest log index whose result was evicted, or 0 if none was.
     pub const fn forgotten_through(&self) -> u64 {
         self.forgotten_through
     }
 
-    /// The number of results that are remembered.
     pub fn len(&self) -> usize {
         self.by_index.len()
     }
 
-    /// Returns whether no result is remembered.
     pub fn is_empty(&self) -> bool {
         self.by_index.is_empty()
     }
 
-    /// Remembers a result, and forgets those that are too many or too old at the time of this one.
+    /// Stores a result, then evicts those that exceed the count limit or have expired as of this result's time.
     pub(crate) fn remember(&mut self, result: ProposalResult) {
         let now = result.at;
         self.by_id.insert(result.proposal, result.index);
@@ -76,12 +72,12 @@ impl Proposals {
         }
     }
 
-    /// The log index of the oldest result.
+    /// Returns the log index of the oldest result.
     pub(crate) fn oldest(&self) -> Option<u64> {
         self.by_index.get_min().map(|(index, _)| *index)
     }
 
-    /// Returns whether more than so many results are of log indexes up to this one.
+    /// Returns `true` if more than `count` results have a log index of at most `through`.
     pub(crate) fn has_more_than(&self, count: usize, through: u64) -> bool {
         self.by_index.range(..=through).nth(count).is_some()
     }
@@ -95,13 +91,13 @@ impl Proposals {
         }
     }
 
-    /// Forgets all results, as if they were too old.
+    /// Evicts all results, as if they had expired.
     pub(crate) fn forget_all(&mut self) {
         self.forgotten_through = self.by_index.get_max().map_or(self.forgotten_through, |(last, _)| *last);
         (self.by_index, self.by_id) = (Table::default(), OrdMap::new());
     }
 
-    /// Lets results be found by their proposals that were loaded.
+    /// Rebuilds `by_id` after loading.
     pub(crate) fn index(&mut self) {
         self.by_id = self.by_index.values().map(|result| (result.proposal, result.index)).collect();
     }

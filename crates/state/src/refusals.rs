@@ -1,4 +1,6 @@
-//! Refusals of commands, in the words of AWS where they are known.
+//! Errors for rejected commands, using AWS's wording where it is known.
+//!
+//! `apply` stores these messages in the replicated state, so their text must be identical in every release.
 
 use types::{ApiError, ErrorCode, Region, SecretArn, SecretName, StagingLabel, VersionId};
 
@@ -47,7 +49,7 @@ pub(crate) fn rotation_is_incomplete() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, "A previous rotation isn't complete. That rotation will be reattempted.")
 }
 
-/// RotateSecret has no ResourceExistsException.
+/// Uses InvalidParameter because RotateSecret has no ResourceExistsException.
 pub(crate) fn token_of_a_value(token: &VersionId, arn: &SecretArn) -> ApiError {
     ApiError { code: ErrorCode::InvalidParameter, ..token_in_use(token, arn) }
 }
@@ -99,7 +101,7 @@ pub(crate) fn current_must_move() -> ApiError {
     )
 }
 
-/// ReplicateSecretToRegions has no LimitExceeded in AWS's model.
+/// Uses InvalidParameter because AWS's model has no LimitExceeded for ReplicateSecretToRegions.
 pub(crate) fn replica_quota(most: usize) -> ApiError {
     ApiError::new(ErrorCode::InvalidParameter, format!("A secret can be replicated to at most {most} regions."))
 }
@@ -109,7 +111,7 @@ pub(crate) fn secret_quota(region: &Region, most: usize) -> ApiError {
     ApiError::new(ErrorCode::LimitExceeded, message)
 }
 
-/// A policy of a secret or a key must not name who is not there.
+/// A secret or key policy names a principal that does not exist.
 pub(crate) fn unknown_principal() -> ApiError {
     ApiError::new(ErrorCode::MalformedPolicyDocument, "This resource policy contains an unsupported principal.")
 }

@@ -33,16 +33,16 @@ use crate::secrets::resource_policy::ResourcePolicy;
 use crate::secrets::secret::{Secret, SecretUid};
 use crate::store::table::Table;
 
-/// The secrets of one (account, region).
+/// Indexes of the secrets in one account and region.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamespaceIndex {
-    /// Live and scheduled secrets, and replicas, by name.
+    /// Secrets and replicas by name, including those scheduled for deletion.
     pub by_name: OrdMap<SecretName, SecretUid>,
-    /// The same secrets in the order of creation.
+    /// The same secrets in creation order.
     pub by_creation: OrdSet<SecretUid>,
 }
 
-/// Returns whether two records of which there is one at most are the same one, or both absent.
+/// Returns whether two singleton records are the same allocation, or both absent.
 fn is_same<R>(record: Option<&Arc<R>>, earlier: Option<&Arc<R>>) -> bool {
     match (record, earlier) {
         (Some(record), Some(earlier)) => Arc::ptr_eq(record, earlier),
@@ -55,45 +55,43 @@ fn is_same<R>(record: Option<&Arc<R>>, earlier: Option<&Arc<R>>) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
     pub(crate) time: Timestamp,
-    /// Time when the command that is being applied was appended, by the leader's clock; zero in between. A period that
-    /// is counted from it is right again once that clock is; log time stays ahead.
+    /// The leader's timestamp on the command being applied, or zero between commands. After a clock jump, periods
+    /// counted from it recover as soon as the clock does, whereas log time stays ahead.
     pub(crate) stamped: Timestamp,
-    /// Log index of the command that is being applied; zero in between.
+    /// Log index of the command being applied, or zero between commands.
     pub(crate) applying: u64,
     pub(crate) next_uid: u64,
     pub(crate) cluster: Option<Arc<Cluster>>,
-    /// Accounts of tenants: all but the first one.
+    /// Tenant accounts, that is, all except the bootstrap account.
     pub(crate) accounts: Table<Account>,
     pub(crate) identities: Identities,
     pub(crate) keys: Keys,
     pub(crate) keyring: Option<Arc<Keyring>>,
-    /// `None` while all of them have their defaults.
+    /// `None` while every quota has its default value.
     pub(crate) quotas: Option<Arc<Quotas>>,
     pub(crate) secrets: OrdMap<SecretUid, Arc<Secret>>,
-    /// Policies of the secrets that have, or have had, one.
+    /// Resource policies, including tombstones of deleted ones.
     pub(crate) policies: Table<ResourcePolicy>,
     pub(crate) replicas: Replicas,
-    /// The memory that watches resume by.
+    /// The change history that watches resume from.
     pub(crate) changes: Changes,
     pub(crate) rotations: Rotations,
     pub(crate) namespaces: OrdMap<Namespace, NamespaceIndex>,
     pub(crate) arns: Arns,
-    /// Secrets with a deletion window, by its end.
+    /// Secrets scheduled for deletion, ordered by due time.
     pub(crate) scheduled: OrdSet<(Timestamp, SecretUid)>,
     pub(crate) proposals: Proposals,
-    /// Data directories of the members.
+    /// The identity and boot history of each member's data directory.
     pub(crate) boots: Table<NodeBoot>,
-    /// Anchors of the audit trail.
     pub(crate) trails: Table<TrailAnchors>,
-    /// `None` at the first level.
+    /// `None` at level 1.
     pub(crate) upgrade: Option<Arc<Upgrade>>,
-    /// Authorities of nodes and of client ports.
+    /// CAs for the node certificates and for the client-facing ports.
     pub(crate) authorities: Table<Authority>,
-    /// Certificates of the members.
     pub(crate) certificates: Table<NodeCertificates>,
-    /// `None` while the members' own files say all.
+    /// `None` while the members' local files alone define the client CAs.
     pub(crate) client_authorities: Option<Arc<ClientAuthorities>>,
-    /// `None` while the cluster lives as it was started.
+    /// `None` if the cluster has never been restored from a backup.
     pub(crate) founding: Option<Arc<Founding>>,
     pub(crate) backup_schedule: Option<Arc<BackupSchedule>>,
     pub(crate) backup_progress: Option<Arc<BackupProgress>>,
@@ -103,38 +101,37 @@ pub struct State {
 }
 
 impl State {
-    /// Log time: the highest stamp that was applied.
+    /// Returns log time: the highest timestamp applied so far.
     pub const fn time(&self) -> Timestamp {
         self.time
     }
 
-    /// Facts that `Bootstrap` wrote; `None` before it.
+    /// Returns the data written by `Bootstrap`, or `None` before bootstrap.
     pub const fn cluster(&self) -> Option<&Arc<Cluster>> {
         self.cluster.as_ref()
     }
 
-    /// The encryption key of that id.
     pub fn encryption_key(&self, id: &KeyId) -> Option<&Arc<EncryptionKey>> {
         self.keys.by_id.get(id)
     }
 
-    /// The secret or the replica of that number.
+    /// Returns the secret or replica with this UID.
     pub fn secret(&self, uid: SecretUid) -> Option<&Arc<Secret>> {
         self.secrets.get(&uid).or_else(|| self.replicas.shown.get(&uid))
     }
 
-    /// The live or scheduled secret of exactly that name.
+    /// Returns the secret with exactly this name, even if it is scheduled for deletion.
     pub fn secret_named(&self, namespace: &Namespace, name: &SecretName) -> Option<&Arc<Secret>> {
         let uid = self.namespaces.get(namespace)?.by_name.get(name)?;
         self.secret(*uid)
     }
 
-    /// The live or scheduled secret of exactly that ARN, its suffix included.
+    /// Returns the secret with exactly this ARN, including the suffix, even if it is scheduled for deletion.
     pub fn secret_by_arn(&self, arn: &SecretArn) -> Option<&Arc<Secret>> {
         self.secret(*self.arns.get(arn)?)
     }
 
-    /// The secret that a request in `namespace` means by `id`.
+    /// Resolves `id` for a request made in `namespace`.
     pub fn find(&self, namespace: &Namespace, id: &SecretId) -> Option<&Arc<Secret>> {
         match id {
             SecretId::Name(name) => self.secret_named(namespace, name),
@@ -143,37 +140,38 @@ impl State {
         }
     }
 
-    /// The secrets of a namespace; `None` when it has none.
+    /// Returns the index of a namespace, or `None` if it has no secrets.
     pub fn namespace(&self, namespace: &Namespace) -> Option<&NamespaceIndex> {
         self.namespaces.get(namespace)
     }
 
-    /// All namespaces that have secrets, in their order.
+    /// Returns all namespaces that have secrets, in order.
     pub fn namespaces(&self) -> impl Iterator<Item = (&Namespace, &NamespaceIndex)> {
         self.namespaces.iter()
     }
 
-    /// Live and scheduled secrets of all namespaces, without replicas.
+    /// Returns the number of secrets in all namespaces, including those scheduled for deletion and excluding replicas.
     pub fn secret_count(&self) -> usize {
         self.secrets.len()
     }
 
-    /// The secrets whose deletion windows end at that moment or before, the first one first.
+    /// Returns the secrets whose recovery windows end at or before `at`, earliest first.
     pub fn due(&self, at: Timestamp) -> impl Iterator<Item = SecretUid> {
         self.scheduled.range(..=(at, SecretUid(u64::MAX))).map(|(_, uid)| *uid)
     }
 
-    /// The results of recent proposals.
+    /// Returns the results of recent proposals.
     pub const fn proposals(&self) -> &Proposals {
         &self.proposals
     }
 
-    /// Returns whether access and the use of keys are decided in this state as in an earlier one.
+    /// Returns whether authorization and key-use decisions are the same in this state as in `earlier`.
     ///
-    /// The answer is false for two states whose parts are equal but were not made of each other. The earlier state must
-    /// have been kept meanwhile, since maps change in place while nothing else holds them.
+    /// The comparison is by pointer, so it returns `false` for equal states that were not derived from each other.
+    /// `earlier` must have been retained in the meantime, because a map with no other owner is modified in place.
     pub fn grants_the_same_as(&self, earlier: &Self) -> bool {
-        // Each part is named, so that a new one is thought of: all but secrets and what serves the log belongs here.
+        // Destructure exhaustively so that a new field must be considered. Everything except secrets and log
+        // bookkeeping belongs in the comparison.
         let Self {
             cluster,
             accounts,
@@ -204,7 +202,7 @@ impl State {
             backup_schedule: _,
             backup_progress: _,
             monitoring: _,
-            // Only the console asks for these, and its reads are never stale.
+            // Only the console reads these, and its reads are never stale.
             sign_ins: _,
             past_rotations: _,
         } = self;
@@ -216,20 +214,20 @@ impl State {
             && policies.ptr_eq(&earlier.policies)
     }
 
-    /// Puts a secret into the map and every index. Its uid, name and ARN must be free.
+    /// Inserts a secret into the map and all indexes. Its UID, name and ARN must be unused.
     pub(crate) fn index(&mut self, secret: Arc<Secret>) {
         self.enter(&secret);
         self.insert_unfound(secret);
     }
 
-    /// Puts a secret into the map without those of names and ARNs.
+    /// Inserts a secret without adding it to the name and ARN indexes.
     pub(crate) fn insert_unfound(&mut self, secret: Arc<Secret>) {
         self.schedule(&secret);
         self.note_rotation(&secret);
         self.secrets.insert(secret.uid, secret);
     }
 
-    /// Lets a secret or a replica be found by its name, its ARN and its number.
+    /// Adds a secret or replica to the name, ARN and creation-order indexes.
     pub(crate) fn enter(&mut self, secret: &Secret) {
         let index = self.namespaces.entry(secret.namespace.clone()).or_default();
         index.by_name.insert(secret.name.clone(), secret.uid);
@@ -237,7 +235,7 @@ impl State {
         self.arns.insert(&secret.arn, secret.uid);
     }
 
-    /// The opposite of [`Self::enter`].
+    /// Reverses [`Self::enter`].
     pub(crate) fn leave(&mut self, secret: &Secret) {
         self.end_stretch(secret);
         self.arns.remove(&secret.arn);
@@ -249,7 +247,7 @@ impl State {
         }
     }
 
-    /// Puts a secret in the place of itself as it was. Its name and its ARN are the same.
+    /// Replaces a secret with an updated copy, which must have the same name and ARN.
     pub(crate) fn replace(&mut self, secret: Secret) {
         self.follow_usage(&secret);
         let secret = Arc::new(secret);
@@ -274,12 +272,12 @@ impl State {
         }
     }
 
-    /// Copies the records that belong to a primary, for a replica that becomes a secret of its own.
+    /// Copies a primary's dependent records to a promoted replica.
     pub(crate) fn copy_belongings(&mut self, index: u64, primary: &Secret, promoted: SecretUid) {
         self.copy_policy(index, primary, promoted);
     }
 
-    /// Takes a secret out of the map and every index, with the records that belong to it: its name is free.
+    /// Removes a secret and its dependent records from the map and all indexes, freeing its name.
     pub(crate) fn purge(&mut self, secret: &Secret) {
         self.secrets.remove(&secret.uid);
         self.forget_rotation(secret.uid);

@@ -1,15 +1,15 @@
-//! Writes the conversions between the types of `state` and the messages of `storage.proto`, both ways.
+//! Generates the conversions between the types in `state` and the messages in `storage.proto`, in both directions.
 //!
-//! Both sides use the same names, so the schema is enough:
+//! Both sides use the same names, so the schema is the only input:
 //!
-//! * A message is a struct with the same members. A time `created` is stored as `created_ms`, and the members of
-//!   [`PAIRS`] in two fields.
-//! * An enum is an enum with the same variants. Its number 0 is none of them.
-//! * A `oneof` is an enum too, and each of its fields is the value of a variant. An empty message is a variant without
-//!   a value, and the fields of a message of [`INLINE`] are the members of their variant.
+//! * A message maps to a struct with the same fields. A timestamp `created` is stored as `created_ms`, and each struct
+//!   field in [`PAIRS`] is stored as two protobuf fields.
+//! * An enum maps to an enum with the same variants. Value 0 maps to no variant.
+//! * A `oneof` also maps to an enum, with one variant per field. An empty message becomes a unit variant, and a message
+//!   in [`INLINE`] becomes a struct variant with the message's fields.
 //!
-//! [`NAMES`] lists the names that differ, and [`BY_HAND`] the types that `src/codec` converts itself. The result is
-//! `conversions.rs` in the output directory of this build. It calls the trait `InSchema` for each member.
+//! [`NAMES`] lists the names that differ, and [`BY_HAND`] lists the types that the codec converts manually. The output
+//! is `conversions.rs` in `OUT_DIR`. It converts each field through the `InSchema` trait.
 
 use protox::prost_reflect::{
     DescriptorError, DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, OneofDescriptor,
@@ -18,8 +18,8 @@ use tonic_prost_build::FileDescriptorSet;
 
 const PACKAGE: &str = "conclave.storage.v1.";
 
-/// Names of types, members and variants that differ in `state`, by their paths in the schema. The name of a variant may
-/// be a whole pattern, in which `value` is the field's value.
+/// Maps schema paths to the types, fields and variants that have a different name in `state`. A variant's name can be a
+/// complete pattern, in which `value` binds the field's value.
 const NAMES: &[(&str, &str)] = &[
     ("BindCertificate", "NewBinding"),
     ("CreateGroup", "NewGroup"),
@@ -56,7 +56,8 @@ const NAMES: &[(&str, &str)] = &[
     ("Resealed.idempotency_key", "Idempotency"),
 ];
 
-/// Members that are stored in two fields: both fields, wherever they stand together, and the member.
+/// Struct fields that are stored as two protobuf fields: `(first, second, struct field)`. An entry applies to every
+/// message that has both fields.
 const PAIRS: &[(&str, &str, &str)] = &[
     ("counter", "nonce", "boot"),
     ("first", "nonces", "boots"),
@@ -67,7 +68,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("user", "enabled_ms", "enabled"),
 ];
 
-/// Messages without a type of their own: their fields are the members of a variant.
+/// Messages that have no Rust type. Their fields are inlined into an enum variant.
 const INLINE: &str = "
     BeginRotation ChangeMfaDevice CloseAccount CreateAccessKey CreatePolicyVersion DeleteInlinePolicy Deleted
     EnableMfaDevice Granted KeyChanged KeyDeletionScheduled KeyRotated KeyringSet MaterialOfKey Membership PendingDeletion
@@ -75,21 +76,21 @@ const INLINE: &str = "
     RotationStepFailed TagIdentity TagMfaDevice UntagIdentity UpdateAccessKey UpdateIdentity UpdateRole UpdateTrustPolicy
     UseMfaCode VersionOfPolicy Written";
 
-/// Messages, enums and `oneof`s that have another form in `state`, or no type there.
+/// Messages, enums and `oneof`s that have a different shape in `state`, or no type there.
 const BY_HAND: &str = "
     AccessKey AccountState AddReplicas ApiError Binding BuiltInRotator ContextPair ContextPairs Document EncryptionKey
     GrantTerms IdentityRefused KeyDetails KeyRefused Label ManagedPolicy NamedPrincipal Outcome Outcome.api_error
     Outcome.conflict Outcome.forgotten Outcome.identity_refused Outcome.key_refused PackEntry Quotas RewrapJob RotationEnd
     RotatorTerms.kind Secret SetRotation SnapshotFrame SnapshotFrame.kind SnapshotRecord SnapshotTrailer TagKeys Tags";
 
-/// The text of `conversions.rs`.
+/// Returns the source code of `conversions.rs`.
 pub(super) fn write(descriptors: &FileDescriptorSet) -> Result<String, DescriptorError> {
     let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
     let mut out = String::new();
     for message in pool.all_messages() {
         let oneofs = message.oneofs().filter(|oneof| !oneof.is_synthetic() && !is_in(BY_HAND, oneof.full_name()));
         oneofs.for_each(|oneof| write_oneof(&mut out, &oneof));
-        // `src/codec` converts messages that begin with the version of their format.
+        // The codec converts top-level messages, which start with a format version, manually.
         let has_type = message.fields().len() > 0 && message.get_field_by_name("format").is_none();
         if has_type && !is_in(INLINE, message.full_name()) && !is_in(BY_HAND, message.full_name()) {
             write_message(&mut out, &message);
@@ -104,24 +105,24 @@ fn is_in(list: &str, full_name: &str) -> bool {
     list.split_whitespace().any(|listed| listed == path(full_name))
 }
 
-/// A name without the package in front.
+/// Strips the package prefix.
 fn path(full_name: &str) -> &str {
     full_name.strip_prefix(PACKAGE).unwrap_or(full_name)
 }
 
-/// The name in `state` of the type, member or variant at a path.
+/// Returns the name in `state` of the type, field or variant at `path`.
 fn name(path: &str, same: &str) -> String {
     NAMES.iter().find(|(of, _)| *of == path).map_or(same, |(_, name)| name).to_owned()
 }
 
-/// A member of a type, and the field or `oneof` that it is stored in.
+/// A Rust field and the protobuf field or `oneof` that stores it.
 struct Member {
     name: String,
     field: String,
     path: String,
 }
 
-/// The members of a message's type, or of the variant with that path.
+/// Returns the Rust fields of a message's type, or of the variant at path `of`.
 fn members(message: &MessageDescriptor, of: &str) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
     for field in message.fields() {
@@ -157,19 +158,19 @@ fn write_message(out: &mut String, message: &MessageDescriptor) {
     }
     let (mut to, mut from) = (format!("{{\n{to}}}"), format!("Ok(Self {{\n{from}}})"));
     if let Some(oneof) = only_oneof(message) {
-        // The message is the enum itself.
+        // The message maps directly to the enum.
         to = format!("{{ {}: self.to_schema() }}", oneof.name());
         from = format!("InSchema::from_schema(form.{}, {:?})", oneof.name(), path(oneof.full_name()));
     }
     let form = format!("pb::{}", message.name());
     let ty = name(message.name(), message.name());
     write_impl(out, &ty, &form, &format!("{lets}{form} {to}"), &from);
-    // As a field that must be there.
+    // Also convert from an `Option`, for use as a required field.
     let from = "InSchema::from_schema(required(field, form)?, field)";
     write_impl(out, &ty, &format!("Option<{form}>"), "Some(self.to_schema())", from);
 }
 
-/// The `oneof` of a message that has nothing else.
+/// Returns the message's `oneof` if the message has no other fields.
 fn only_oneof(message: &MessageDescriptor) -> Option<OneofDescriptor> {
     let oneof = message.oneofs().find(|oneof| !oneof.is_synthetic())?;
     let is_all = oneof.fields().len() == message.fields().len();
@@ -196,7 +197,8 @@ fn write_oneof(out: &mut String, oneof: &OneofDescriptor) {
     write_impl(out, &ty, &format!("Option<{form}>"), &to, &from);
 }
 
-/// The variant of a field as a pattern, its value in the schema, and the variant made of that.
+/// Returns three code fragments for a `oneof` field: the variant's pattern, the conversion to protobuf, and the
+/// conversion back.
 fn variant(field: &FieldDescriptor) -> (String, String, String) {
     let of = path(field.full_name());
     let variant = name(of, &camel_case(field.name()));
@@ -246,13 +248,13 @@ fn write_impl(out: &mut String, ty: &str, form: &str, to: &str, from: &str) {
     *out += &format!("impl InSchema<{form}> for {ty} {{\n{to}\n\n{from}\n}}\n\n");
 }
 
-/// `create_secret` as `CreateSecret`.
+/// Converts `create_secret` to `CreateSecret`.
 fn camel_case(snake: &str) -> String {
     let word = |word: &str| word.split_at_checked(1).map(|(first, rest)| first.to_uppercase() + rest);
     snake.split('_').filter_map(word).collect()
 }
 
-/// `CreateSecret` as `create_secret`.
+/// Converts `CreateSecret` to `create_secret`.
 fn snake_case(camel: &str) -> String {
     let mut snake = String::new();
     for letter in camel.chars() {

@@ -1,4 +1,4 @@
-//! Compiles the protobuf file of what is written to disk, in pure Rust, and writes the conversions of its messages.
+//! Compiles the on-disk protobuf schema without `protoc` and generates the conversions for its messages.
 
 #![allow(clippy::print_stdout, reason = "cargo reads what a build script prints")]
 
@@ -10,14 +10,14 @@ mod conversions;
 const FILE: &str = "conclave/storage/v1/storage.proto";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // At run time, since cargo may take this program from a build of another directory.
+    // Read at run time, because cargo may reuse a build script that was compiled in another directory.
     let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("../../proto");
     println!("cargo:rerun-if-changed={}", root.join(FILE).display());
     println!("cargo:rerun-if-changed=build");
     let descriptors = protox::compile([FILE], [&root])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("conversions.rs"), conversions::write(&descriptors)?)?;
-    // Almost every message carries customer data or ciphertext: none gets a derived `Debug`.
+    // Almost every message carries customer data or ciphertext, so none derives `Debug`.
     tonic_prost_build::configure()
         .build_client(false)
         .build_server(false)

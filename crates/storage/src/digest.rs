@@ -1,13 +1,13 @@
-//! The digest of a state: equal on two nodes exactly if their states are equal.
+//! The state digest, which is equal on two nodes if and only if their states are equal.
 
 use sha2::{Digest, Sha256};
 use state::{RecordKey, State};
 
 use crate::codec::encode_record;
 
-/// SHA-256 over all records of `state` in the order of their keys.
+/// Returns the SHA-256 of all records of `state` in key order.
 ///
-/// A record enters as `kind u8 | id u64 | part u64 | length u64 | record`, integers big-endian.
+/// Each record is hashed as `kind u8 | id u64 | part u64 | length u64 | record`, with big-endian integers.
 pub fn digest(state: &State) -> [u8; 32] {
     let mut digest = StateDigest::default();
     for (key, record) in state.records() {
@@ -16,12 +16,11 @@ pub fn digest(state: &State) -> [u8; 32] {
     digest.finish()
 }
 
-/// A digest under way.
+/// Computes a state digest incrementally.
 #[derive(Default)]
 pub(crate) struct StateDigest(Sha256);
 
 impl StateDigest {
-    /// Adds the next record.
     pub(crate) fn add(&mut self, key: RecordKey, record: &[u8]) {
         self.0.update([key.kind as u8]);
         self.0.update(key.id.to_be_bytes());

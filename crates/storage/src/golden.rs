@@ -1,9 +1,9 @@
-//! Golden files: what was written once must be written and read the same for ever.
+//! Golden file tests: once released, an encoding must never change.
 //!
-//! A file has lines `name = hexadecimal digits`, and comments after `#`. A mismatch prints the digits that the code
-//! makes, but the remedy is a new format version beside the old one, not another golden file. To add an entry for a
-//! new record or command, write its name with no digits, run the test and copy what it prints after a look at it; the
-//! entries that are there stay.
+//! A golden file has lines of the form `name = hex digits` and comments that start with `#`. A mismatch prints the
+//! bytes that the code produced. Fix it by adding a new format version next to the old one, never by updating the
+//! golden file. To add an entry for a new record or command, write its name without digits, run the test, then review
+//! and copy the output. Leave existing entries unchanged.
 
 mod accounts;
 mod audit_anchors;
@@ -78,13 +78,13 @@ macro_rules! golden {
     };
 }
 
-/// The barrier of `tests/golden/key-service/keyring.txt`.
+/// Returns the barrier of the keyring in `tests/golden/key-service/keyring.txt`.
 pub(crate) fn barrier() -> Arc<Barrier> {
     let golden = Golden::parse(include_str!("../../../tests/golden/key-service/keyring.txt"));
     unsealed(&Keyring::decode(golden.bytes("file")).unwrap())
 }
 
-/// The barrier of a keyring that opens with the recorded keyfile.
+/// Unseals `keyring` with the golden keyfile.
 fn unsealed(keyring: &Keyring) -> Arc<Barrier> {
     use std::os::unix::fs::PermissionsExt;
 
@@ -145,7 +145,7 @@ fn value() -> SealedValue {
     }
 }
 
-/// The value of a secret that has replicas.
+/// Returns the value of a secret that has replicas.
 fn replicated_value() -> SealedValue {
     let wrap = |name, material| RegionWrap {
         region: region(name),
@@ -182,7 +182,7 @@ fn create_secret() -> Command {
     })
 }
 
-/// An envelope that creates the secret `prod/db`.
+/// Returns an envelope that creates the secret `prod/db`.
 pub(crate) fn envelope() -> Envelope {
     envelope_of(create_secret())
 }
@@ -311,7 +311,7 @@ fn rotation_rules() -> RotationRules {
     RotationRules { schedule, duration: Some("2h".into()) }
 }
 
-/// A secret that is rotated, and one whose rotation was cancelled.
+/// Returns a secret with rotation enabled and one whose rotation was cancelled.
 fn rotated_secrets() -> [SecretRecord; 2] {
     let rotation = |enabled, rules, last_rotated| Rotation {
         enabled,
@@ -342,7 +342,7 @@ fn replicas() -> AddReplicas {
     AddReplicas { regions: vec![to("us-west-2", None), to("eu-west-1", Some("alias/own"))], force: Some(Vec::new()) }
 }
 
-/// A replica that was read, and one that was not made.
+/// Returns a replica that has been accessed and one whose creation failed.
 fn replica_records() -> [Replica; 2] {
     let replica = Replica {
         uid: SecretUid(11),
@@ -433,7 +433,7 @@ fn secret() -> SecretRecord {
     SecretRecord { secret: Arc::new(secret), versions }
 }
 
-/// A secret that has all optional parts empty.
+/// Returns a secret with all optional fields unset.
 fn bare_secret() -> SecretRecord {
     let full = secret();
     let secret = Secret {
@@ -448,7 +448,7 @@ fn bare_secret() -> SecretRecord {
     SecretRecord { secret: Arc::new(secret), versions: Vec::new() }
 }
 
-/// A secret whose key was named by an alias, and whose deletion was asked for at a moment that is known.
+/// Returns a secret whose KMS key was specified by alias and whose deletion request time is recorded.
 fn scheduled_secret() -> SecretRecord {
     let key = KmsKeyId { arn: "arn:aws:kms:::key/1".into(), given: Some("alias/own".into()) };
     let deletion = Deletion { asked: at(1), due: at(3) };
@@ -456,7 +456,7 @@ fn scheduled_secret() -> SecretRecord {
     SecretRecord { secret: Arc::new(secret), versions: Vec::new() }
 }
 
-/// A record of each kind, by the name of its golden file.
+/// Returns a record of each kind, with the name of its golden entry.
 pub(crate) fn records() -> Vec<(&'static str, RecordKey, Record)> {
     let key = |kind, id, part| RecordKey { kind, id, part };
     let access_key = AccessKey {
@@ -616,7 +616,7 @@ fn proposals_are_the_recorded_ones() {
         let request = Proposal { principal, ..request.clone() };
         golden.check(name, &encode_proposal(&request));
         let decoded = decode_proposal(golden.bytes(name)).unwrap();
-        // Principals are the same by their ids; the ARN has the names too.
+        // Principals compare by ID only, so compare the ARN too, which includes the names.
         assert_eq!((decoded.principal.arn(), &decoded), (request.principal.arn(), &request), "{name}");
     }
 }
@@ -704,7 +704,7 @@ fn recorded_log_payloads_open() {
     assert_eq!(codec.open_membership(7, golden.bytes("membership-at-7")).unwrap(), b"voters");
 }
 
-/// The version's record, and the removal of the next one.
+/// Returns a pack with a version record and the deletion of the next version.
 fn pack() -> (RecordKey, Record, Vec<u8>) {
     let (_, key, record) = records().into_iter().find(|(name, ..)| *name == "version").unwrap();
     let mut pack = begin_pack();

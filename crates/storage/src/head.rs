@@ -1,17 +1,17 @@
-//! The head of a state: its position in the log, and the membership there.
+//! The head of a state: its Raft log position and the membership at that position.
 
 use std::fmt;
 
 use crate::log::LogId;
 
-/// The point of the log that a checkpoint or a snapshot shows, and the membership at that point.
+/// The log position that a checkpoint or snapshot represents, and the membership at that position.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Head {
-    /// The last log entry that is in the state.
+    /// The last log entry applied to the state.
     pub last: LogId,
-    /// The entry that brought the membership; absent for the one that a cluster starts with.
+    /// The entry that set the membership, or `None` for the cluster's initial membership.
     pub membership_log_id: Option<LogId>,
-    /// The membership as consensus encodes it.
+    /// The membership, in the encoding of the `consensus` crate.
     pub membership: Vec<u8>,
 }
 

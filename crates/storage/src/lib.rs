@@ -1,26 +1,27 @@
-//! Storage of a node: the Raft log and vote, the checkpoints of the state, and the snapshots that peers get.
+//! A node's persistent storage: the Raft log and vote, state checkpoints, snapshots for peers, and backup files.
 //!
 //! ```text
-//! log          LogStore      SegmentLog: append-only segments, one fdatasync a batch
-//! checkpoints  StateStore    SledStateStore: what changed since the last one, then one key is flipped
-//! snapshots    SnapshotSource -> chunks -> SnapshotReceiver: a whole state on its way to a peer
-//! backups      BackupWriter -> a file -> BackupReader: the same chunks, with the keyring that opens them
+//! log          LogStore      SegmentLog: append-only segments, one fdatasync per batch
+//! checkpoints  StateStore    SledStateStore: writes the changes, then commits by updating one key
+//! snapshots    SnapshotSource -> chunks -> SnapshotReceiver: streams a complete state to a peer
+//! backups      BackupWriter -> file -> BackupReader: the same chunks, plus the keyring that decrypts them
 //! ```
 //!
-//! Everything that leaves this crate for a disk or a peer is sealed by the [`Barrier`] and bound to its place: a log
-//! payload to its proposal, a record to its key and checkpoint, a chunk to its snapshot and number. Keys are numbers;
-//! no name stands in the clear. Log and checkpoints stand behind narrow traits with a conformance suite each
-//! (`log::conformance` and `conformance`; feature `testing`), so that either can be replaced on its own.
+//! Everything that this crate writes to disk or sends to a peer is encrypted by the [`Barrier`] and bound to its
+//! context: a log payload to its proposal, a record to its key and checkpoint, and a chunk to its snapshot and number.
+//! Storage keys are numeric, so no name appears in plaintext. The log and the checkpoint store each sit behind a narrow
+//! trait with a conformance suite (enabled by the `testing` feature), so either can be replaced independently.
 //!
-//! What is deliberately not here: Raft (`consensus` decides what is appended, and when a checkpoint is taken), the
-//! meaning of commands and records (`state`), and keys (`key-service`). Nothing here knows openraft; a membership is
-//! bytes that consensus gave and gets back. All of it blocks: callers in async code bring their own threads.
+//! This crate leaves out Raft itself (`consensus` decides what to append and when to take a checkpoint), the meaning of
+//! commands and records (`state`), and key management (`key-service`). It does not depend on openraft and treats a
+//! membership as opaque bytes. All calls block, so async callers must use their own threads.
 //!
-//! # Decisions
-//! * The log is our own and the state is sled's. sled's `flush` syncs no files on Linux, so a log in it would lose
-//!   acknowledged writes when the power fails. A checkpoint syncs sled's files itself before the log is purged.
-//! * sled is pinned to one version. A new version is a change of its own: it must pass the conformance suite and open
-//!   an old data directory.
+//! # Design decisions
+//! * The log is implemented here, while checkpoints use sled. sled's `flush` does not fsync on Linux, so a log stored
+//!   in it would lose acknowledged writes on power failure. A checkpoint syncs sled's files itself before the log is
+//!   purged.
+//! * sled is pinned to one version. Upgrade it in a separate change, which must pass the conformance suite and open an
+//!   old data directory.
 
 #[cfg(all(feature = "unsafe-acknowledge-before-sync", not(debug_assertions)))]
 compile_error!("unsafe-acknowledge-before-sync makes a log that loses what it acknowledged: it is for a test only");

@@ -1,8 +1,8 @@
-//! Log payloads: each is sealed once, by the leader, and the same bytes go to disk and to peers.
+//! Encryption of log payloads. The leader encrypts each payload once, and the same bytes go to disk and to peers.
 //!
-//! The leader seals because it stamps the time that is inside. A command is `proposal id 16 | barrier record`, and the
-//! key of the record is the proposal id, so a payload is moved and stored without being opened. A membership is a
-//! barrier record whose key holds the entry's index.
+//! The leader does this because it sets the timestamp inside the payload. A command is
+//! `proposal id 16 | barrier record`, with the proposal ID as the record key, so a payload can be replicated and stored
+//! without decrypting it. A membership is a barrier record whose key contains the entry's index.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -17,34 +17,34 @@ use crate::codec::{DecodeError, decode_envelope_from, encode_envelope};
 use crate::log::Payload;
 
 const PROPOSAL_BYTES: usize = 16;
-/// In front of the index in the key of a membership, which so never has the length of a proposal id.
+/// Prefix of a membership's record key. It ensures that the key never has the length of a proposal ID.
 const MEMBERSHIP: &[u8; 10] = b"membership";
 
-/// A log payload that is not what it should be.
+/// An error decrypting or decoding a log payload.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
-    /// Fewer bytes than a proposal id has.
+    /// Shorter than a proposal ID.
     #[error("the log payload is cut short")]
     TooShort,
-    /// Not sealed by this cluster for this place.
+    /// Not encrypted by this cluster for this proposal or index.
     #[error("the log payload cannot be opened")]
     Open(#[from] OpenError),
-    /// Authentic, but not of a form that this version knows.
+    /// Authentic, but in a format that this release does not know.
     #[error("the log payload cannot be decoded")]
     Decode(#[from] DecodeError),
-    /// The envelope is of another proposal than the one that stands in front of it.
+    /// The envelope's proposal ID differs from the payload's prefix.
     #[error("the log payload holds another proposal than it names")]
     OtherProposal,
 }
 
-/// Seals and opens log payloads.
+/// Encrypts and decrypts log payloads.
 #[derive(Clone)]
 pub struct LogCodec {
     barrier: Arc<Barrier>,
     kept: Arc<Mutex<HashMap<ProposalId, (Bytes, Envelope)>>>,
 }
 
-/// Keeps an envelope beside the payload that it was sealed into, until it is opened or this is dropped.
+/// Guard that caches a payload's plaintext envelope until the payload is opened or the guard is dropped.
 #[must_use]
 pub struct KeptEnvelope<'a> {
     codec: &'a LogCodec,
@@ -53,23 +53,23 @@ pub struct KeptEnvelope<'a> {
 }
 
 impl LogCodec {
-    /// A codec over the terms of `barrier`.
     pub fn new(barrier: Arc<Barrier>) -> Self {
         Self { barrier, kept: Arc::default() }
     }
 
-    /// Seals a command. Whether the result is within [`types::limits::LOG_PAYLOAD_BYTES`] is for the proposer to see
-    /// to, before it proposes.
+    /// Encrypts a command. The proposer must check beforehand that the result fits in
+    /// [`types::limits::LOG_PAYLOAD_BYTES`].
     pub fn seal_command(&self, envelope: &Envelope) -> Bytes {
         let proposal = &envelope.proposal.id.0;
         self.barrier.seal_behind(proposal, SealedKind::LogPayload, proposal, &encode_envelope(envelope)).into()
     }
 
-    /// Spares this codec and its clones the opening of `payload`, which [`Self::seal_command`] has made of `envelope`.
+    /// Caches `envelope`, so that this codec and its clones need not decrypt `payload`, which [`Self::seal_command`]
+    /// created from it.
     ///
     /// # Correctness
-    /// Only those bytes are answered with the envelope, not equal ones: they are told by their address, which nothing
-    /// else can have while they are kept.
+    /// The cache matches only this exact buffer, not equal bytes. It compares addresses, and no other buffer can have
+    /// the same address while the entry holds a reference.
     pub fn keep(&self, payload: &Bytes, envelope: &Envelope) -> KeptEnvelope<'_> {
         self.kept().insert(envelope.proposal.id, (payload.clone(), envelope.clone()));
         KeptEnvelope { codec: self, proposal: envelope.proposal.id, payload: payload.clone() }
@@ -79,7 +79,7 @@ impl LogCodec {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The envelope that is kept beside `payload`; it is not kept any more.
+    /// Removes and returns the cached envelope of `payload`.
     fn take_kept(&self, proposal: &ProposalId, payload: &Bytes) -> Option<Envelope> {
         let mut kept = self.kept();
         let (of, _) = kept.get(proposal)?;
@@ -89,10 +89,7 @@ impl LogCodec {
         kept.remove(proposal).map(|(_, envelope)| envelope)
     }
 
-    /// Opens a command.
-    ///
-    /// # Errors
-    /// [`PayloadError`] names what is wrong with the bytes.
+    /// Decrypts and decodes a command.
     pub fn open_command(&self, payload: &Bytes) -> Result<Envelope, PayloadError> {
         let (proposal, sealed) = payload.split_first_chunk::<PROPOSAL_BYTES>().ok_or(PayloadError::TooShort)?;
         if let Some(envelope) = self.take_kept(&ProposalId(*proposal), payload) {
@@ -103,15 +100,12 @@ impl LogCodec {
         if envelope.proposal.id.0 == *proposal { Ok(envelope) } else { Err(PayloadError::OtherProposal) }
     }
 
-    /// Seals the membership of the entry at `index`.
+    /// Encrypts the membership of the entry at `index`.
     pub fn seal_membership(&self, index: u64, membership: &[u8]) -> Bytes {
         self.barrier.seal(SealedKind::LogPayload, &membership_key(index), membership).into()
     }
 
-    /// Opens the membership of the entry at `index`.
-    ///
-    /// # Errors
-    /// [`PayloadError`] names what is wrong with the bytes.
+    /// Decrypts the membership of the entry at `index`.
     pub fn open_membership(&self, index: u64, payload: &[u8]) -> Result<Vec<u8>, PayloadError> {
         let mut opened = self.barrier.open(SealedKind::LogPayload, &membership_key(index), payload)?;
         Ok(std::mem::take(&mut *opened))
@@ -124,7 +118,7 @@ impl Drop for KeptEnvelope<'_> {
     }
 }
 
-/// The barrier term that a payload names; `None` for a blank one, and for bytes that are no payload.
+/// Returns the barrier key term that encrypts a payload, or `None` if the payload is blank or malformed.
 pub fn payload_term(payload: &Payload) -> Option<u32> {
     match payload {
         Payload::Blank => None,
@@ -133,7 +127,7 @@ pub fn payload_term(payload: &Payload) -> Option<u32> {
     }
 }
 
-/// Returns whether two handles are on the same bytes in memory.
+/// Returns whether two handles point to the same bytes in memory.
 fn is_same(one: &Bytes, other: &Bytes) -> bool {
     one.as_ptr() == other.as_ptr() && one.len() == other.len()
 }
@@ -176,7 +170,7 @@ mod tests {
     #[test]
     fn only_the_very_bytes_open_to_what_is_kept_and_only_while_it_is() {
         let (codec, envelope) = (codec(), golden::envelope());
-        // The marked one is not what was sealed, so it tells where an answer comes from.
+        // The marked envelope differs from the encrypted one, which shows whether a result came from the cache.
         let marked = Envelope { stamped: types::Timestamp::ZERO, ..envelope.clone() };
         let payload = codec.seal_command(&envelope);
 
@@ -191,7 +185,7 @@ mod tests {
         drop(codec.keep(&payload, &marked));
         assert_eq!(codec.open_command(&payload).unwrap(), envelope);
 
-        // A second attempt of the same proposal.
+        // A retry of the same proposal.
         let first = codec.keep(&equal, &marked);
         let second = codec.keep(&payload, &marked);
         drop(first);

@@ -1,4 +1,4 @@
-//! The generated messages of `conclave.storage.v1`.
+//! Generated protobuf messages of `conclave.storage.v1`.
 
 #[allow(
     missing_docs,
@@ -14,5 +14,5 @@ mod generated {
 
 pub(crate) use generated::*;
 
-/// The version of every format in this package.
+/// The format version of every top-level message in this package.
 pub(crate) const FORMAT: u32 = 1;

@@ -1,4 +1,5 @@
-//! Directories for tests, in memory where there is room, since most tests sync for every entry. And keyrings.
+//! Temporary directories and keyrings for tests. Directories are on tmpfs if it has space, because most tests sync
+//! after every entry.
 
 use std::path::Path;
 
@@ -6,13 +7,13 @@ use key_service::{Keyfile, Keyring};
 use tempfile::TempDir;
 use types::{ClusterId, Timestamp};
 
-/// Free bytes that a directory in memory has at first. In a full one the engine of the state would wait for ever.
+/// Free space that tmpfs must have to be used. sled blocks forever on a full file system.
 const ROOM_BYTES: u64 = 512 << 20;
 
-/// A new directory, which is deleted with its value.
+/// Creates a temporary directory that is deleted on drop.
 ///
 /// # Panics
-/// No directory can be made.
+/// If the directory cannot be created.
 pub fn directory() -> TempDir {
     let memory = Path::new("/dev/shm");
     let free = rustix::fs::statvfs(memory).map_or(0, |free| free.f_bavail.saturating_mul(free.f_frsize));
@@ -20,10 +21,10 @@ pub fn directory() -> TempDir {
     made.expect("a directory can be made")
 }
 
-/// A keyring of a cluster, which nothing opens any more.
+/// Returns a keyring whose keyfile has been deleted, so that it cannot be unsealed.
 ///
 /// # Panics
-/// No file can be written.
+/// If the keyfile cannot be written.
 pub fn keyring(cluster: ClusterId) -> Keyring {
     let place = directory();
     let keyfile = Keyfile::create(place.path().join("keyfile")).expect("a keyfile can be made");

@@ -1,12 +1,12 @@
-//! A bounded resource that accounts or source addresses share.
+//! A bounded resource pool that is shared fairly between accounts or source addresses.
 //!
-//! Every pool of a node that one client could exhaust for another is a [`FairPool`]. It enforces two rules:
+//! Every pool in a node that one client could exhaust for another is a [`FairPool`]. It enforces two rules:
 //!
-//! * **No key can take everything.** A key may hold only a fixed fraction of what the other keys have left. A key
-//!   that is alone gets that fraction of the whole pool, and each further key finds capacity. A key that holds
-//!   nothing may always take one free unit.
-//! * **Waiters are served round-robin by key**, in arrival order within a key. When the queue is full, the key with
-//!   the most waiters loses its newest one.
+//! * **No key can take everything.** A key may hold only a fixed fraction of what the other keys leave free. A single
+//!   key gets that fraction of the whole pool, and capacity remains for each further key. A key that holds nothing may
+//!   always take one free unit.
+//! * **Waiters are served round-robin by key**, in arrival order within a key. When the queue is full, the key with the
+//!   most waiters loses its newest one.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
@@ -19,11 +19,11 @@ use tokio::sync::oneshot;
 /// The size of a [`FairPool`].
 #[derive(Clone, Copy, Debug)]
 pub struct PoolLimits {
-    /// Units that all keys may hold together: slots or bytes.
+    /// Total number of units, such as slots or bytes.
     pub capacity: usize,
-    /// The percentage that one key may hold of the units that other keys do not hold.
+    /// The percentage of the units not held by other keys that one key may hold.
     pub share_percent: u8,
-    /// Calls of [`FairPool::acquire`] that may wait, over all keys.
+    /// Maximum number of waiting [`FairPool::acquire`] calls, across all keys.
     pub waiters: usize,
 }
 
@@ -62,7 +62,6 @@ impl From<IpAddr> for Source {
 }
 
 impl<K: PoolKey> FairPool<K> {
-    /// Creates an empty pool.
     pub fn new(limits: PoolLimits) -> Self {
         Self(Arc::new(Mutex::new(Ledger { limits, in_use: 0, held: HashMap::new(), queues: VecDeque::new() })))
     }
@@ -83,7 +82,7 @@ impl<K: PoolKey> FairPool<K> {
     pub async fn acquire(&self, key: K) -> Result<Permit<K>, Exhausted> {
         let granted = {
             let mut ledger = self.lock();
-            // Every release serves all waiters that fit, so a unit that is available now overtakes nobody.
+            // Every release serves all waiters that fit, so taking an available unit does not jump the queue.
             if ledger.take(&key, 1).is_ok() {
                 return Ok(Permit { pool: self.clone(), key, units: 1 });
             }
@@ -197,7 +196,7 @@ impl<K: PoolKey> Ledger<K> {
         self.queues.iter().map(|(_, queue)| queue.len()).sum()
     }
 
-    /// Frees a place in a full queue: that of a cancelled waiter, or one of the key with the most waiters.
+    /// Frees a slot in a full queue by removing cancelled waiters or evicting a waiter of the key with the most.
     fn make_room_for(&mut self, key: &K) -> Result<(), Exhausted> {
         self.queues.retain_mut(|(_, queue)| {
             queue.retain(|waiter| !waiter.is_closed());

@@ -1,7 +1,7 @@
 //! Background tasks, blocking work, and the [`FairPool`] that shares a node's capacity between its clients.
 //!
-//! Tokio compiles the whole life of a task again for each type of future, and once more for each kind of scheduler. The
-//! functions here put the work into a box first, so that this is done once. The price is one allocation for a task.
+//! Tokio's task machinery is monomorphized for every future type and every scheduler. The functions here box the work
+//! first so that it is compiled only once, at the cost of one allocation per task.
 
 mod fair_pool;
 
@@ -12,7 +12,7 @@ use std::{error, fmt};
 pub use fair_pool::{Exhausted, FairPool, Permit, PoolKey, PoolLimits, Source};
 use tokio::task::JoinHandle;
 
-/// Runs a task in the background. The task goes on if its handle is dropped.
+/// Spawns a background task. Dropping the handle does not cancel it.
 pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
     spawn_boxed(Box::pin(task))
 }
@@ -22,10 +22,10 @@ fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) -> JoinHandle<()>
     tokio::spawn(task)
 }
 
-/// Runs `work` on a thread that may block. The work begins at once, and goes on if the future is dropped.
+/// Runs `work` on the blocking thread pool. It starts immediately and continues if the future is dropped.
 ///
 /// # Errors
-/// The work has panicked, or the runtime has ended before it began.
+/// If `work` panicked, or the runtime shut down before it started.
 pub fn blocking<T: Send + 'static, W: FnOnce() -> T + Send + 'static>(
     work: W,
 ) -> impl Future<Output = Result<T, Unfinished>> + Send + use<T, W> {
@@ -43,7 +43,7 @@ fn blocking_boxed(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<Any
     tokio::task::spawn_blocking(work)
 }
 
-/// The error of blocking work that has no result.
+/// Blocking work panicked or was cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unfinished;
 

@@ -1,4 +1,4 @@
-//! The AWS CLI, for tests with many commands.
+//! A preloaded AWS CLI, for tests that run many commands.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -11,25 +11,22 @@ use crate::interactive::Dialog;
 use crate::process::Finished;
 use crate::provision::source_root;
 
-/// The program, loaded once. Each command runs in a process that is forked from the loaded one, because loading takes
-/// longer than most commands. [`Cluster::aws`] starts the program as people do.
+/// The AWS CLI, loaded once. Each command runs in a fork of the loaded process, because loading takes longer than most
+/// commands. [`Cluster::aws`] starts the CLI the way users do.
 #[derive(Debug)]
 pub struct AwsCli(Mutex<Dialog>);
 
 impl AwsCli {
-    /// Loads the program, with the environment of a cluster.
-    ///
-    /// # Errors
-    /// When it is not provisioned.
+    /// Loads the CLI with the cluster's environment. Fails if the CLI is not provisioned.
     pub fn start(cluster: &Cluster) -> Result<Self> {
         let script = source_root().join("tests/clients/python/aws_cli.py").display().to_string();
         Ok(Self(Mutex::new(Dialog::start(&cluster.python(&[&script])?)?)))
     }
 
-    /// Runs `aws ARGUMENTS` with further variables.
+    /// Runs `aws ARGUMENTS` with additional environment variables.
     ///
     /// # Errors
-    /// When the loaded program has ended; how the command ended is in the answer.
+    /// Fails only if the preloaded process has exited. The command's own exit status is in the result.
     pub fn run(&self, arguments: &[&str], variables: &[(&str, &str)]) -> Result<Finished> {
         let variables: BTreeMap<&str, &str> = variables.iter().copied().collect();
         let question = json!({"arguments": arguments, "variables": variables});

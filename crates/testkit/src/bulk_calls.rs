@@ -1,4 +1,4 @@
-//! Calls by the thousand: data for measurements.
+//! Bulk API calls, for filling a cluster with benchmark data.
 
 use std::time::SystemTime;
 
@@ -9,10 +9,9 @@ use tokio::task::JoinSet;
 
 use crate::signed_client::{Answer, SignedClient, SignedConnection};
 
-/// Requests under way at once.
+/// Number of concurrent requests.
 const WRITERS: usize = 16;
 
-/// The service that a call is for.
 #[derive(Clone, Copy, Debug)]
 enum Service {
     Secrets,
@@ -20,7 +19,7 @@ enum Service {
     Iam,
 }
 
-/// A call of one of AWS's services, ready to be signed.
+/// An unsigned call to an AWS API.
 #[derive(Clone, Debug)]
 pub struct Call {
     service: Service,
@@ -29,17 +28,14 @@ pub struct Call {
 }
 
 impl Call {
-    /// A call of Secrets Manager.
     pub fn secrets(operation: &'static str, body: &Value) -> Self {
         Self { service: Service::Secrets, operation, body: body.to_string() }
     }
 
-    /// A call of KMS.
     pub fn kms(operation: &'static str, body: &Value) -> Self {
         Self { service: Service::Kms, operation, body: body.to_string() }
     }
 
-    /// A call of IAM.
     pub fn iam(operation: &'static str, parameters: &[(&str, &str)]) -> Self {
         let always = [("Version", "2010-05-08"), ("Action", operation)];
         let encoded = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
@@ -49,7 +45,7 @@ impl Call {
     }
 }
 
-/// A caller with a connection of its own.
+/// A signing client with its own connection.
 #[derive(Debug)]
 pub struct Caller {
     client: SignedClient,
@@ -57,18 +53,11 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Connects as a client does.
-    ///
-    /// # Errors
-    /// The node cannot be reached.
     pub async fn new(client: &SignedClient) -> Result<Self> {
         Ok(Self { client: client.clone(), connection: client.connect().await? })
     }
 
-    /// Calls, and expects no refusal.
-    ///
-    /// # Errors
-    /// There is no answer, or it is a refusal.
+    /// Sends `call` and fails unless the response is a success.
     pub async fn ask(&mut self, call: &Call) -> Result<Answer> {
         let client = match call.service {
             Service::Secrets => self.client.clone(),
@@ -80,7 +69,7 @@ impl Caller {
             Service::Iam => client.form(call.operation, &call.body),
         };
         if !self.connection.is_open() {
-            // A node ends connections that have been idle for long.
+            // Nodes close connections that have been idle for a long time.
             self.connection = self.client.connect().await?;
         }
         let answer = self.connection.send(client.sign(request, SystemTime::now())?).await?;
@@ -89,10 +78,7 @@ impl Caller {
     }
 }
 
-/// Makes many calls, in no order, over some connections at once.
-///
-/// # Errors
-/// Those of [`Caller::ask`].
+/// Sends `calls` over several concurrent connections, in no particular order. Fails if any call fails.
 pub async fn fill(client: &SignedClient, calls: Vec<Call>) -> Result<()> {
     let mut writers = JoinSet::new();
     for part in calls.chunks(calls.len().div_ceil(WRITERS).max(1)) {

@@ -1,8 +1,7 @@
-//! Looks for plaintext where only ciphertext may be.
+//! Scans files for plaintext that should only be stored encrypted.
 //!
-//! A needle is searched for as it is and in the forms that a careless line of code would give it: base64 in both
-//! alphabets and at each of the three alignments, hexadecimal in both cases, UTF-16 in both byte orders. File names
-//! are searched too.
+//! Each needle is searched for verbatim and in the encodings that careless code might produce: base64 in both alphabets
+//! and at all three alignments, upper- and lowercase hex, and UTF-16 in both byte orders. File names are searched too.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -14,10 +13,10 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
-/// Fewest bytes of a needle: a shorter one is found by chance.
+/// Minimum needle length. A shorter needle could match by chance.
 pub const NEEDLE_BYTES: usize = 12;
 
-/// Bytes that are read at once.
+/// Number of bytes read at a time.
 const WINDOW_BYTES: usize = 1 << 20;
 
 /// The content of an unwritten page in a preallocated file.
@@ -26,34 +25,26 @@ static PAGE: [u8; 4096] = [0; 4096];
 /// The encoding in which a needle was found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// As it is.
     Raw,
     /// Base64, at one of three alignments.
     Base64,
-    /// Base64 with the URL alphabet, at one of three alignments.
+    /// URL-safe base64, at one of three alignments.
     Base64Url,
-    /// Hexadecimal, lower case.
     HexLower,
-    /// Hexadecimal, upper case.
     HexUpper,
-    /// UTF-16, little endian.
     Utf16Le,
-    /// UTF-16, big endian.
     Utf16Be,
-    /// As it is, in the path of a file.
+    /// In a file name.
     FileName,
 }
 
-/// One place where a needle was found.
+/// One occurrence of a needle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The file.
     pub file: PathBuf,
-    /// The first byte of the match.
+    /// The byte offset of the match.
     pub offset: u64,
-    /// The label of the needle.
     pub label: String,
-    /// The encoding of the needle.
     pub form: Form,
 }
 
@@ -63,32 +54,29 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The result of a scan.
 #[derive(Debug, Default)]
 pub struct Scan {
-    /// Files that were read.
     pub files: usize,
-    /// Bytes that were read.
     pub bytes: u64,
-    /// The needles that were found, by file and offset.
+    /// The matches, sorted by file and offset.
     pub findings: Vec<Finding>,
 }
 
-/// A set of needles.
+/// A scanner for a set of needles.
 #[derive(Debug)]
 pub struct Canary {
     needles: Vec<(String, Vec<u8>)>,
-    /// The needle and the form of each pattern.
+    /// The needle index and encoding of each pattern.
     patterns: Vec<(usize, Form)>,
     automaton: AhoCorasick,
     longest: usize,
 }
 
 impl Canary {
-    /// Makes a scanner for labelled needles. Reports name the label, never the needle.
+    /// Creates a scanner for labelled needles. Findings contain the label, never the needle.
     ///
     /// # Errors
-    /// When a needle is shorter than [`NEEDLE_BYTES`].
+    /// Fails if a needle is shorter than [`NEEDLE_BYTES`].
     pub fn new<L: Into<String>, N: AsRef<[u8]>>(needles: impl IntoIterator<Item = (L, N)>) -> Result<Self> {
         let needles: Vec<(String, Vec<u8>)> =
             needles.into_iter().map(|(label, needle)| (label.into(), needle.as_ref().to_vec())).collect();
@@ -106,10 +94,8 @@ impl Canary {
         Ok(Self { needles, patterns, automaton, longest })
     }
 
-    /// Searches files and, below directories, every file. Symbolic links are not followed.
-    ///
-    /// # Errors
-    /// When something cannot be read; a file that vanishes meanwhile is skipped.
+    /// Scans files, and directories recursively, without following symbolic links. Files that disappear during the scan
+    /// are skipped.
     pub fn scan<P: AsRef<Path>>(&self, roots: impl IntoIterator<Item = P>) -> Result<Scan> {
         let mut scan = Scan::default();
         let mut waiting: Vec<PathBuf> = roots.into_iter().map(|root| root.as_ref().to_owned()).collect();
@@ -141,7 +127,7 @@ impl Canary {
     fn scan_file(&self, mut file: File, path: &Path, scan: &mut Scan) -> Result<()> {
         scan.files += 1;
         let mut window: Vec<u8> = Vec::with_capacity(WINDOW_BYTES + self.longest);
-        // Bytes of the window that were searched before, and the window's place in the file.
+        // The number of bytes in the window that were already searched, and the window's file offset.
         let (mut kept, mut start) = (0, 0u64);
         loop {
             let read = file.by_ref().take(WINDOW_BYTES as u64).read_to_end(&mut window)?;
@@ -168,7 +154,7 @@ impl Canary {
     }
 }
 
-/// Every way in which the needle is searched for.
+/// Returns every encoding of `needle` to search for.
 fn forms(needle: &[u8]) -> Vec<(Form, Vec<u8>)> {
     let lower = hex::encode(needle);
     let mut all = vec![
@@ -184,7 +170,7 @@ fn forms(needle: &[u8]) -> Vec<(Form, Vec<u8>)> {
         all.push((Form::Utf16Le, text.encode_utf16().flat_map(u16::to_le_bytes).collect()));
         all.push((Form::Utf16Be, text.encode_utf16().flat_map(u16::to_be_bytes).collect()));
     }
-    // An alphabet or a case that makes no difference would count each place twice.
+    // Remove identical encodings, which would report each match twice.
     let mut distinct: Vec<(Form, Vec<u8>)> = Vec::new();
     for (form, text) in all {
         if distinct.iter().all(|(_, known)| *known != text) {
@@ -194,12 +180,12 @@ fn forms(needle: &[u8]) -> Vec<(Form, Vec<u8>)> {
     distinct
 }
 
-/// The characters of base64 that depend on the needle alone when `alignment` bytes stand before it in its group.
+/// Returns the base64 characters that depend only on the needle when it starts `alignment` bytes into a 3-byte group.
 fn base64_core(engine: &impl Engine, needle: &[u8], alignment: usize) -> Vec<u8> {
     let shifted = [vec![0; alignment], needle.to_vec()].concat();
     let text = engine.encode(&shifted).into_bytes();
-    // Of the first group 8 bits a byte before the needle are foreign; a last group that is not full is mixed with
-    // what follows in its last character.
+    // Skip the leading characters that include bits of the preceding bytes, and the last character of an incomplete
+    // group, which includes bits of the following byte.
     let from = (alignment * 8).div_ceil(6);
     let to = shifted.len() * 8 / 6;
     text.get(from..to).unwrap_or_default().to_vec()
@@ -217,7 +203,7 @@ fn existing<T>(result: std::io::Result<T>, path: &Path) -> Result<Option<T>> {
 mod tests {
     use super::*;
 
-    /// A needle whose base64 has characters of both alphabets.
+    /// A needle that encodes differently in the two base64 alphabets.
     const NEEDLE: &[u8] = b"canary~~~\xff\xfe\xfb-4711-????";
 
     fn findings(content: &[u8]) -> Vec<(u64, Form)> {
@@ -270,7 +256,7 @@ mod tests {
         ] {
             fs::write(&file, bytes).unwrap();
             let scan = canary.scan([&file]).unwrap();
-            // ASCII in one byte order reads as the other byte order one byte later.
+            // ASCII text in one byte order also matches the other byte order, shifted by one byte.
             let expected = Finding { file: file.clone(), offset: 4, label: "name".into(), form };
             assert!(scan.findings.contains(&expected), "{:?}", scan.findings);
         }

@@ -1,4 +1,4 @@
-//! A cluster of real processes: `conclave dev` in a directory of its own.
+//! A test cluster of real processes, run by `conclave dev` in its own directory.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -33,35 +33,28 @@ use crate::provision::Provision;
 use crate::signed_client::SignedClient;
 use crate::wait::{PATIENCE, until, until_async};
 
-/// Lines of each log that are shown when a test fails.
+/// Number of lines of each log to print when a test fails.
 const SHOWN_LOG_LINES: usize = 40;
-/// Time for `dev` to stop its nodes before they are killed.
+/// How long `dev` may take to stop its nodes before they are killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time for one administrative call.
+/// Timeout for one admin call.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One entry of `nodes.json`.
 #[derive(Clone, Debug)]
 pub struct Node {
-    /// The node's id.
     pub id: u64,
-    /// The process.
     pub pid: u32,
-    /// `host:port` of its client port.
+    /// The `host:port` of the client port.
     pub client_addr: String,
-    /// `host:port` of its peer port.
+    /// The `host:port` of the peer port.
     pub peer_addr: String,
-    /// The folder of the node's data.
     pub data_dir: PathBuf,
-    /// The log.
     pub log: PathBuf,
 }
 
 impl Node {
-    /// The segments of its write-ahead log, from the first to the last.
-    ///
-    /// # Errors
-    /// When the directory cannot be read.
+    /// Returns the node's write-ahead log segments, oldest first.
     pub fn log_segments(&self) -> Result<Vec<PathBuf>> {
         let files = fs::read_dir(self.data_dir.join("log"))?.map(|entry| Ok(entry?.path()));
         let mut segments = files.collect::<Result<Vec<_>>>()?;
@@ -71,45 +64,38 @@ impl Node {
     }
 }
 
-/// A running `conclave dev`. Dropping it stops everything; after a failure its logs are shown and its files stay.
+/// A running `conclave dev`. Dropping it stops all processes. If the test failed, it also prints the logs and keeps the
+/// files.
 #[derive(Debug)]
 pub struct Cluster {
     provision: Provision,
     dir: PathBuf,
-    /// Absent when the directory belongs to the test.
+    /// `None` if the test owns the directory.
     temporary: Option<TempDir>,
     home: TempDir,
     dev: Child,
     ready: String,
     environment: BTreeMap<String, String>,
-    /// Variables for the nodes alone.
+    /// Environment variables for the nodes only.
     settings: BTreeMap<String, String>,
-    /// The ways to the nodes' administration, which is asked again and again: a new one takes a handshake.
+    /// Cached channels for the frequent admin calls, to avoid repeated handshakes.
     channels: Mutex<BTreeMap<u64, Channel>>,
 }
 
 impl Cluster {
-    /// Starts a cluster in a temporary directory.
-    ///
-    /// # Errors
-    /// When it does not become ready, with its logs.
+    /// Starts a cluster in a temporary directory. If it does not become ready, the error includes its logs.
     pub fn start(nodes: usize) -> Result<Self> {
         Self::start_with(nodes, &[])
     }
 
-    /// Starts a cluster in a temporary directory whose nodes have other settings than `dev` gives them, as variables
-    /// of the environment: `("CONCLAVE_STORAGE_KEPT_LOG_ENTRIES", "20")`.
-    ///
-    /// # Errors
-    /// When it does not become ready, with its logs.
+    /// Starts a cluster in a temporary directory, overriding node settings with environment variables such as
+    /// `("CONCLAVE_STORAGE_KEPT_LOG_ENTRIES", "20")`.
     pub fn start_with(nodes: usize, settings: &[(&str, &str)]) -> Result<Self> {
         Self::start_temporary(Provision::from_environment()?, nodes, settings)
     }
 
-    /// Starts a cluster of another build of Conclave in a temporary directory, with such settings.
-    ///
-    /// # Errors
-    /// When it does not become ready, with its logs.
+    /// Starts a cluster from another Conclave binary in a temporary directory, with `settings` as environment
+    /// variables.
     pub fn start_build(binary: &Path, nodes: usize, settings: &[(&str, &str)]) -> Result<Self> {
         Self::start_temporary(Provision::from_environment()?.with_binary(binary), nodes, settings)
     }
@@ -122,17 +108,14 @@ impl Cluster {
             cluster.temporary = Some(temporary);
             Ok(cluster)
         };
-        // Another cluster can take a port after `dev` has drawn it and before its node listens.
+        // Another cluster can take a port after `dev` picks it but before the node binds it, so retry once.
         match start(provision.clone()) {
             Err(error) if error.to_string().contains("Address already in use") => start(provision),
             started => started,
         }
     }
 
-    /// Starts a cluster in a temporary directory, with links between its nodes.
-    ///
-    /// # Errors
-    /// When it does not become ready, with its logs, or does not settle with the links.
+    /// Starts a cluster in a temporary directory, with fault-injecting proxies between its nodes.
     pub async fn with_links(nodes: usize) -> Result<(Self, Links)> {
         let cluster = Self::start(nodes)?;
         let links = Links::install(&cluster).await?;
@@ -140,9 +123,6 @@ impl Cluster {
     }
 
     /// Starts `conclave dev --data-dir DIR ARGUMENTS` and waits until it is ready.
-    ///
-    /// # Errors
-    /// When it does not become ready, with its logs.
     pub fn start_in(dir: &Path, arguments: &[&str]) -> Result<Self> {
         Self::start_configured(Provision::from_environment()?, dir, arguments, &[])
     }
@@ -187,62 +167,46 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The data directory of `dev`.
+    /// Returns the data directory of `dev`.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The line that said `ready`.
+    /// Returns the `ready` line that `dev` printed.
     pub fn ready_line(&self) -> &str {
         &self.ready
     }
 
-    /// The process of `dev`.
     pub fn dev_pid(&self) -> u32 {
         self.dev.id()
     }
 
-    /// The variables that `. DIR/env` sets in a shell.
+    /// Returns the variables that `. DIR/env` sets in a shell.
     pub fn environment(&self) -> &BTreeMap<String, String> {
         &self.environment
     }
 
-    /// One variable of `DIR/env`.
-    ///
-    /// # Errors
-    /// When the file does not set it.
+    /// Returns a variable from `DIR/env`. Fails if it is not set.
     pub fn variable(&self, name: &str) -> Result<&str> {
         self.environment.get(name).map(String::as_str).with_context(|| format!("DIR/env does not set {name}"))
     }
 
-    /// The nodes of `nodes.json` as it is now, in its order.
-    ///
-    /// # Errors
-    /// When it cannot be read.
+    /// Reads the current nodes from `nodes.json`, in file order.
     pub fn nodes(&self) -> Result<Vec<Node>> {
         nodes_of(&self.dir)
     }
 
-    /// One node of `nodes.json` as it is now.
-    ///
-    /// # Errors
-    /// When it cannot be read or has no such node.
+    /// Reads the current entry for node `id` from `nodes.json`.
     pub fn node(&self, id: u64) -> Result<Node> {
         self.nodes()?.into_iter().find(|node| node.id == id).with_context(|| format!("nodes.json has no node {id}"))
     }
 
-    /// The ids of all nodes.
-    ///
-    /// # Errors
-    /// When `nodes.json` cannot be read.
+    /// Returns the IDs of all nodes.
     pub fn ids(&self) -> Result<Vec<u64>> {
         Ok(self.nodes()?.iter().map(|node| node.id).collect())
     }
 
-    /// Kills nodes with SIGKILL, all before it waits for the end of the first.
-    ///
-    /// # Errors
-    /// When one is unknown or survives.
+    /// Sends SIGKILL to all the given nodes, then waits for them to exit.
     pub fn kill_9(&self, ids: &[u64]) -> Result<()> {
         let nodes = ids.iter().map(|id| self.node(*id)).collect::<Result<Vec<_>>>()?;
         for node in &nodes {
@@ -254,38 +218,26 @@ impl Cluster {
         Ok(())
     }
 
-    /// Stops a node with SIGSTOP and waits until it stands still. It can be killed nevertheless.
-    ///
-    /// # Errors
-    /// When it is unknown or goes on.
+    /// Pauses a node with SIGSTOP and waits until it has stopped. A paused node can still be killed.
     pub fn pause(&self, id: u64) -> Result<()> {
         let node = self.node(id)?;
         signal(node.pid, Signal::STOP);
         until(&format!("node {id} to stand still"), PATIENCE, || Ok(is_stopped(node.pid).then_some(())))
     }
 
-    /// Lets a paused node go on. One that runs, or is dead, stays as it is.
-    ///
-    /// # Errors
-    /// When it is unknown.
+    /// Resumes a paused node. Has no effect on a running or dead node.
     pub fn resume(&self, id: u64) -> Result<()> {
         signal(self.node(id)?.pid, Signal::CONT);
         Ok(())
     }
 
-    /// Starts a dead node again, with `conclave dev restart-node`.
-    ///
-    /// # Errors
-    /// When the command fails.
+    /// Restarts a dead node with `conclave dev restart-node`.
     pub fn restart(&self, id: u64) -> Result<()> {
         self.restart_command(id).run()?.success()?;
         Ok(())
     }
 
-    /// Starts dead nodes again, all at the same time.
-    ///
-    /// # Errors
-    /// When the command fails for one of them.
+    /// Restarts dead nodes concurrently.
     pub fn restart_all(&self, ids: &[u64]) -> Result<()> {
         thread::scope(|scope| {
             let restarts: Vec<_> = ids.iter().map(|id| scope.spawn(move || self.restart(*id))).collect();
@@ -295,7 +247,7 @@ impl Cluster {
         })
     }
 
-    /// The command of [`Self::restart`].
+    /// Returns the command that [`Self::restart`] runs.
     pub fn restart_command(&self, id: u64) -> Program {
         let dir = self.dir.as_os_str();
         self.program(self.provision.binary())
@@ -305,60 +257,45 @@ impl Cluster {
             .args(["restart-node", &id.to_string()])
     }
 
-    /// A program with the variables of `DIR/env`.
+    /// Prepares a command with the variables from `DIR/env`.
     pub fn program(&self, path: impl Into<PathBuf>) -> Program {
         Program::new(path, self.home.path()).envs(&self.environment)
     }
 
-    /// `conclave ARGUMENTS`, to be run.
+    /// Prepares `conclave ARGUMENTS`.
     pub fn conclave<A: AsRef<std::ffi::OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Program {
         self.program(self.provision.binary()).args(arguments)
     }
 
-    /// `aws ARGUMENTS`, the AWS CLI of the provisioned environment, to be run.
-    ///
-    /// # Errors
-    /// When it is not provisioned.
+    /// Prepares `aws ARGUMENTS`. Fails if the AWS CLI is not provisioned.
     pub fn aws(&self, arguments: &[&str]) -> Result<Program> {
         let python = self.provision.python()?;
         Ok(self.program(python.with_file_name("aws")).args(arguments))
     }
 
-    /// `python ARGUMENTS`, the interpreter of the provisioned environment, to be run. It writes no byte code.
-    ///
-    /// # Errors
-    /// When it is not provisioned.
+    /// Prepares `python ARGUMENTS`, with bytecode caching disabled. Fails if Python is not provisioned.
     pub fn python(&self, arguments: &[&str]) -> Result<Program> {
         let python = self.provision.python()?;
         Ok(self.program(python).envs([("PYTHONDONTWRITEBYTECODE", "1")]).args(arguments))
     }
 
-    /// `node ARGUMENTS`, the JavaScript interpreter with the SDK of the provisioned environment, to be run.
-    ///
-    /// # Errors
-    /// When it is not provisioned.
+    /// Prepares `node ARGUMENTS`, with the JavaScript SDK available. Fails if Node.js is not provisioned.
     pub fn javascript(&self, arguments: &[&str]) -> Result<Program> {
         let node = self.provision.node()?;
         Ok(self.program(node).envs([("NODE_PATH", node.with_file_name("node_modules"))]).args(arguments))
     }
 
-    /// The programs and interpreters that were provided.
+    /// Returns the provisioned binaries and interpreters.
     pub fn provision(&self) -> &Provision {
         &self.provision
     }
 
-    /// The Rust client of all nodes, as the root client.
-    ///
-    /// # Errors
-    /// When the certificates cannot be read.
+    /// Returns a Rust client for all nodes, authenticated as root.
     pub fn client(&self) -> Result<Client> {
         self.client_of(self.nodes()?)
     }
 
-    /// The Rust client of one node.
-    ///
-    /// # Errors
-    /// When the node or the certificates cannot be read.
+    /// Returns a Rust client pinned to one node.
     pub fn client_at(&self, id: u64) -> Result<Client> {
         self.client_of([self.node(id)?])
     }
@@ -371,25 +308,19 @@ impl Cluster {
         Ok(builder.connect()?)
     }
 
-    /// The content of the file that a variable of `DIR/env` names.
+    /// Reads the file that a variable in `DIR/env` points to.
     fn file(&self, variable: &str) -> Result<String> {
         let path = self.variable(variable)?;
         fs::read_to_string(path).with_context(|| format!("cannot read {path}"))
     }
 
-    /// A channel to one node's client port, as the root client. It connects when it is first used.
-    ///
-    /// # Errors
-    /// When the node or the certificates cannot be read.
+    /// Returns a lazily connecting channel to a node's client port, authenticated as root.
     pub fn channel(&self, id: u64) -> Result<Channel> {
         let key = PrivateKeyPem::new(self.file("CONCLAVE_KEY")?);
         self.channel_with(id, &self.file("CONCLAVE_CERT")?, &key)
     }
 
-    /// The same as a client that has a new certificate with this URI, as `operator issue-client` makes them.
-    ///
-    /// # Errors
-    /// When the node or the operator's directory cannot be read.
+    /// Returns a channel authenticated with a new client certificate for `uri`, as issued by `operator issue-client`.
     pub fn channel_by(&self, id: u64, uri: &str) -> Result<Channel> {
         let of_operator = |name: &str| fs::read_to_string(self.dir.join("operator").join(name));
         let key = PrivateKeyPem::new(of_operator("client-ca.key")?);
@@ -403,18 +334,13 @@ impl Cluster {
         Ok(net::connect::client_channel(&self.node(id)?.client_addr, tls)?)
     }
 
-    /// The secrets API of one node over gRPC, without retries or failover: a test sees the node's own answers.
-    ///
-    /// # Errors
-    /// When the node or the certificates cannot be read.
+    /// Returns a gRPC secrets client for one node. It has no retries or failover, so tests see that node's own
+    /// responses.
     pub fn secrets(&self, id: u64) -> Result<SecretsClient<Channel>> {
         Ok(SecretsClient::new(self.channel(id)?))
     }
 
-    /// The administration of one node over gRPC.
-    ///
-    /// # Errors
-    /// When the node or the certificates cannot be read.
+    /// Returns a gRPC admin client for one node.
     pub fn admin(&self, id: u64) -> Result<ClusterClient<Channel>> {
         Ok(ClusterClient::new(self.channel(id)?))
     }
@@ -424,7 +350,7 @@ impl Cluster {
         self.channels.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    /// The channel to one node that this cluster keeps for itself.
+    /// Returns the cached admin channel to a node.
     fn kept_channel(&self, id: u64) -> Result<Channel> {
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(match channels.entry(id) {
@@ -433,10 +359,7 @@ impl Cluster {
         })
     }
 
-    /// The AWS JSON API of one node, with the root access key.
-    ///
-    /// # Errors
-    /// When the node or the environment cannot be read.
+    /// Returns a client for a node's AWS JSON API, using the root access key.
     pub fn signed(&self, id: u64) -> Result<SignedClient> {
         let ca = self.file("CONCLAVE_CA")?;
         let key_id = self.variable("AWS_ACCESS_KEY_ID")?;
@@ -444,18 +367,13 @@ impl Cluster {
         SignedClient::new(&self.node(id)?.client_addr, &ca, key_id, secret, self.variable("AWS_REGION")?)
     }
 
-    /// The answer of one node's client port to a GET of a path, such as `/readyz`.
-    ///
-    /// # Errors
-    /// When the node cannot be reached.
+    /// Sends a GET for a path such as `/readyz` to a node's client port.
     pub async fn get(&self, id: u64, path: &str) -> Result<(StatusCode, String)> {
         http_get(self.channel(id)?, path).await
     }
 
-    /// The status of every member, as a node other than `except` sees it; `None` while none of them answers.
-    ///
-    /// # Errors
-    /// When the nodes cannot be read.
+    /// Returns the status of every member, as reported by a node other than `except`. Returns `None` if no such node
+    /// responds.
     pub async fn status(&self, except: Option<u64>) -> Result<Option<Vec<NodeStatus>>> {
         for id in self.ids()? {
             if except == Some(id) {
@@ -470,10 +388,7 @@ impl Cluster {
         Ok(None)
     }
 
-    /// Waits for a leader other than `except` and answers its id.
-    ///
-    /// # Errors
-    /// When there is none for [`PATIENCE`].
+    /// Waits up to [`PATIENCE`] for a leader other than `except` and returns its ID.
     pub async fn leader(&self, except: Option<u64>) -> Result<u64> {
         until_async("a leader", PATIENCE, async || {
             let nodes = self.status(except).await?.unwrap_or_default();
@@ -483,10 +398,8 @@ impl Cluster {
         .await
     }
 
-    /// Waits until every member is reachable, one of them leads, and all have applied what one had committed before.
-    ///
-    /// # Errors
-    /// When that does not come for [`PATIENCE`].
+    /// Waits up to [`PATIENCE`] until every member is reachable, there is a leader, and all have applied the highest
+    /// commit index seen at that point.
     pub async fn settled(&self) -> Result<()> {
         let count = self.ids()?.len();
         let mut target = None;
@@ -502,11 +415,11 @@ impl Cluster {
         .await
     }
 
-    /// Waits until all nodes have applied the same index and answers their common digest. No client may write
-    /// meanwhile.
+    /// Waits until all nodes have applied the same index and returns their common state digest. No client may write
+    /// during the call.
     ///
     /// # Errors
-    /// When two nodes differ at one index, or do not meet at one for [`PATIENCE`].
+    /// Fails if two nodes have different digests at the same index, or do not converge within [`PATIENCE`].
     pub async fn common_digest(&self) -> Result<StateDigest> {
         let ids = self.ids()?;
         let first = *ids.first().context("nodes.json is empty")?;
@@ -525,10 +438,7 @@ impl Cluster {
         .await
     }
 
-    /// Sends SIGTERM to `dev` and waits for its end.
-    ///
-    /// # Errors
-    /// When it does not end.
+    /// Sends SIGTERM to `dev`, waits for it to exit and returns its exit code.
     pub fn terminate(&mut self) -> Result<Option<i32>> {
         resume_all(&self.dir);
         signal(self.dev.id(), Signal::TERM);
@@ -537,10 +447,7 @@ impl Cluster {
     }
 }
 
-/// The answer of a client port to a GET of a path.
-///
-/// # Errors
-/// When it cannot be reached, or answers with something else than text.
+/// Sends a GET to a client port and returns the status and body. Fails if the body is not UTF-8.
 pub async fn http_get(mut channel: Channel, path: &str) -> Result<(StatusCode, String)> {
     let request = http::Request::get(format!("https://localhost{path}")).body(Body::empty())?;
     std::future::poll_fn(|context| GrpcService::<Body>::poll_ready(&mut channel, context)).await?;
@@ -576,13 +483,13 @@ fn state(node: NodeDigest) -> Option<StateDigest> {
     }
 }
 
-/// Waits for the line that says `ready`; all lines go to the log too, also those that come later.
+/// Waits for the `ready` line. All output, including later lines, is also copied to the log.
 fn ready_line(output: std::process::ChildStdout, mut log: fs::File) -> Result<String> {
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
             let _full = writeln!(log, "{line}");
-            // There is no reader after the first `ready`.
+            // The receiver is dropped after the first `ready`.
             let _gone = sender.send(line);
         }
     });
@@ -596,7 +503,7 @@ fn ready_line(output: std::process::ChildStdout, mut log: fs::File) -> Result<St
     }
 }
 
-/// Reads `DIR/env` as its users do: a shell sources it.
+/// Reads `DIR/env` the way users do, by sourcing it in a shell.
 fn environment(dir: &Path, home: &Path) -> Result<BTreeMap<String, String>> {
     let shell = |script: &str| -> Result<BTreeMap<String, String>> {
         let output = Program::new("/bin/sh", home).in_directory(dir).args(["-c", script]).run()?.success()?;
@@ -632,7 +539,7 @@ fn node_of(entry: &Value) -> Result<Node> {
     })
 }
 
-/// Lets `dev` stop its nodes, then kills what is left.
+/// Asks `dev` to stop its nodes, then kills any that remain.
 fn stop(dir: &Path, dev: &mut Child) {
     if matches!(dev.try_wait(), Ok(None)) {
         resume_all(dir);
@@ -648,7 +555,7 @@ fn kill_all(dir: &Path, dev: &mut Child) {
     signal_all(dir, Signal::KILL);
 }
 
-/// A paused node would not hear that it is to stop.
+/// Resumes all nodes, because a paused node cannot handle a shutdown signal.
 fn resume_all(dir: &Path) {
     signal_all(dir, Signal::CONT);
 }
@@ -661,7 +568,7 @@ fn signal_all(dir: &Path, which: Signal) {
     }
 }
 
-/// The last lines of every log under `dir`.
+/// Returns the last lines of every log under `dir`.
 fn logs(dir: &Path) -> String {
     let mut files = vec![("dev".to_owned(), dir.join("dev.log"))];
     files.extend(nodes_of(dir).unwrap_or_default().into_iter().map(|node| (format!("node {}", node.id), node.log)));

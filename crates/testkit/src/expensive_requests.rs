@@ -1,15 +1,15 @@
-//! The most expensive requests that the limits of the API allow, and the secrets that make them so.
+//! The most expensive requests that the API limits allow, and the secrets that make them expensive.
 
 use serde_json::{Value, json};
 use types::limits;
 use uuid::Uuid;
 
-/// The word that ends every attribute of a costly secret, and stands in no other place.
+/// The word that occurs at the end of every attribute of a costly secret, and nowhere else.
 const LAST: &str = "ab";
-/// A word that no costly secret has.
+/// A word that occurs in no costly secret.
 const ABSENT: &str = "qq";
 
-/// The body of a CreateSecret with the longest description and as many and as long tags as a secret has.
+/// Returns a CreateSecret body with the longest description and the maximum number and length of tags.
 pub fn secret(name: &str) -> Value {
     let tag = |number: usize| {
         json!({
@@ -26,8 +26,8 @@ pub fn secret(name: &str) -> Value {
     })
 }
 
-/// As many and as long filters as a listing has. None of their values is found, so that each is looked for in every
-/// attribute to its end: half of them by one word that is there, again and again, and half by many words.
+/// Returns the maximum number and length of list filters. No value matches, so each one forces a full scan of every
+/// attribute. Half of the values repeat one word that is present, and half use many different words.
 pub fn filters() -> Value {
     let room = limits::FILTER_VALUE_CHARS - "!".len() - ABSENT.len();
     let same = format!("!{}{ABSENT}", format!("{LAST} ").repeat(room / 3));
@@ -38,8 +38,8 @@ pub fn filters() -> Value {
     Value::Array(vec![json!({"Key": "all", "Values": values}); limits::FILTERS])
 }
 
-/// A policy that lets a user read batches and lists. For a request with [`USER_AGENT_CHARS`] of `a` as its user agent,
-/// the decision whether it also allows any secret takes nearly all the steps of a decision.
+/// Returns a policy that allows batch reads and listings. With a user agent of [`USER_AGENT_CHARS`] times `a`,
+/// authorizing each secret uses nearly the whole step budget of a policy evaluation.
 pub fn policy() -> Value {
     let pattern = format!("*{}b*", "?a".repeat(PATTERN_TOKENS / 2));
     json!({"Version": "2012-10-17", "Statement": [
@@ -49,12 +49,12 @@ pub fn policy() -> Value {
     ]})
 }
 
-/// Characters of the user agent that makes [`policy`] costly.
+/// Length of the user agent that makes [`policy`] expensive.
 pub const USER_AGENT_CHARS: usize = 8_000;
-/// Parts of its pattern, each of which is held against every character.
+/// Number of tokens in the policy's pattern. Each is matched against every character.
 const PATTERN_TOKENS: usize = 120;
 
-/// Short words that fill so many characters at most.
+/// Returns at most `chars` characters of short words.
 fn attribute(chars: usize) -> String {
     "zz ".repeat((chars - LAST.len()) / 3) + LAST
 }

@@ -1,7 +1,7 @@
-//! Faults that a seed chooses, one after the other, and their end.
+//! Seeded fault injection: plans a sequence of faults, then injects and heals each.
 //!
-//! A [`Plan`] names nodes by their part (the leader, a follower), because who leads when a fault comes is a matter of
-//! timing and not of the seed.
+//! A [`Plan`] refers to nodes by role (leader or follower), because which node leads at the time of a fault depends on
+//! timing, not on the seed.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,55 +16,52 @@ use crate::links::Links;
 use crate::process::{is_alive, signal};
 use crate::wait::{PATIENCE, until};
 
-/// Length of a fault: from less than an election to several of them.
+/// Range of fault durations, from less than one election to several.
 const LASTS_MS: std::ops::Range<u64> = 200..1_500;
-/// One of how many faults is joined by a second one.
+/// One in this many faults overlaps with a second one.
 const JOINED: u8 = 4;
-/// Time for a leader to hand over. It need not: the fault is the attempt.
+/// Timeout for a leadership transfer. It does not have to succeed, because the attempt is the fault.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A node, by the part it has when the fault comes.
+/// Identifies a node by its role at the time of the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// The leader.
     Leader,
-    /// The follower with the lower id.
+    /// The follower with the lower ID.
     Follower,
-    /// The follower with the higher id.
+    /// The follower with the higher ID.
     OtherFollower,
 }
 
-/// Something that goes wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// SIGKILL.
     Kill(Part),
     /// SIGKILL to all nodes at once.
     KillAll,
-    /// SIGTERM; a leader hands over before it ends.
+    /// SIGTERM. A leader transfers leadership before it exits.
     Stop(Part),
     /// SIGSTOP.
     Pause(Part),
-    /// Messages from the first to the second are held.
+    /// Blocks messages from the first node to the second.
     OneWay(Part, Part),
-    /// Messages from the node are held.
+    /// Blocks all messages from the node.
     Mute(Part),
-    /// Messages to the node are held.
+    /// Blocks all messages to the node.
     Deaf(Part),
-    /// Cut off from all others.
+    /// Partitions the node from all others.
     Isolate(Part),
-    /// The leader is told to hand over.
+    /// Asks the leader to transfer leadership.
     Transfer,
 }
 
-/// A fault, and how long it lasts.
+/// A fault and its duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Planned {
-    /// The fault.
     pub fault: Fault,
-    /// A second fault that begins half way.
+    /// A second fault that starts halfway through.
     pub joined_by: Option<Fault>,
-    /// Until everything is mended.
+    /// Time until all faults are healed.
     pub lasts: Duration,
 }
 
@@ -73,14 +70,14 @@ pub struct Planned {
 pub struct Plan(pub Vec<Planned>);
 
 impl Plan {
-    /// Returns whether the plan has faults of links.
+    /// Returns whether the plan includes network faults.
     pub fn needs_links(&self) -> bool {
         let is_of_links =
             |fault| matches!(fault, Fault::OneWay(..) | Fault::Mute(_) | Fault::Deaf(_) | Fault::Isolate(_));
         self.0.iter().any(|planned| is_of_links(planned.fault))
     }
 
-    /// Draws at least `count` faults. Each kind comes up, since a run has more faults than there are kinds.
+    /// Generates at least `count` faults, including one of every kind.
     pub fn draw(random: &mut Rng, count: usize) -> Self {
         let mut faults = vec![
             Fault::Kill(Part::Leader),
@@ -104,10 +101,7 @@ impl Plan {
         Self(planned.collect())
     }
 
-    /// Draws `count` faults of one kind, each alone: to look into it.
-    ///
-    /// # Errors
-    /// When there is no such kind.
+    /// Generates `count` non-overlapping faults of one kind, for debugging. Fails if `kind` is unknown.
     pub fn only(random: &mut Rng, count: usize, kind: &str) -> Result<Self> {
         let mut one = || {
             let part = if random.bool() { Part::Leader } else { follower(random) };
@@ -158,11 +152,11 @@ fn any(random: &mut Rng) -> Fault {
     }
 }
 
-/// Lets one fault happen to a healthy cluster, with links where it is one of these, then mends everything and waits for
-/// a leader.
+/// Injects one planned fault into a healthy cluster, then heals it and waits for a leader. Network faults require
+/// `links`.
 ///
 /// # Errors
-/// When a node cannot be killed or started, or there is no leader afterwards.
+/// Fails if a node cannot be killed or restarted, or if no leader is elected afterwards.
 pub async fn suffer(cluster: &Cluster, links: Option<&Links>, planned: &Planned) -> Result<()> {
     let leader = cluster.leader(None).await?;
     let followers: Vec<u64> = cluster.ids()?.into_iter().filter(|id| *id != leader).collect();
@@ -229,7 +223,7 @@ async fn begin(
     Ok(())
 }
 
-/// Ends all faults: opens the links, lets paused nodes go on and starts dead ones.
+/// Heals all faults: restores the links, resumes paused nodes and restarts dead ones.
 fn mend(cluster: &Cluster, links: Option<&Links>) -> Result<()> {
     if let Some(links) = links {
         links.heal_all();

@@ -1,8 +1,8 @@
-//! The requests of clients for secrets, and their results, in order: the input of [`crate::linearizable`].
+//! Records the history of client operations on secrets, as input for the linearizability checker.
 //!
 //! All clients of a run share one [`Recorder`] in one process. An invocation takes its tick before anything is sent,
-//! a completion after the whole answer is there, and ticks are one atomic counter: if one operation ended before
-//! another began, its ticks say so. Times are for people only.
+//! and a completion takes its tick after the whole response has arrived. Ticks come from one atomic counter, so they
+//! preserve the real-time order of operations. Durations are for display only.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,23 +11,18 @@ use std::time::{Duration, Instant};
 
 use crate::oracle::Ticks;
 
-/// A request for one secret. Versions are named by their ids; no two writes make the same one.
+/// A request on one secret. Versions are identified by ID, and no two writes create the same version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Makes the secret with this as its current version.
+    /// Creates the secret with this current version.
     Create(String),
-    /// Makes a version the current one of a secret that is there.
+    /// Adds a version to an existing secret and makes it current.
     Put(String),
-    /// Makes an older version current, if `from` is current.
-    Swap {
-        /// The version that must be current.
-        from: String,
-        /// The one that is afterwards.
-        to: String,
-    },
-    /// Deletes the secret at once, if it is there.
+    /// Makes the older version `to` current, if `from` is current.
+    Swap { from: String, to: String },
+    /// Deletes the secret immediately, if it exists.
     Delete,
-    /// Asks for the current version.
+    /// Reads the current version.
     Get,
 }
 
@@ -36,52 +31,50 @@ pub enum Request {
 pub enum Outcome {
     /// A write was acknowledged.
     Done,
-    /// The current version, to a get.
+    /// A get returned this version.
     Found(String),
-    /// There is no such secret.
+    /// The secret does not exist.
     Absent,
-    /// There is one already, to a create.
+    /// A create found that the secret already exists.
     Exists,
-    /// Another version is current, to a swap.
+    /// A swap found that another version is current.
     NotCurrent,
-    /// A definite no for a reason that is not the secret's state. Nothing was changed.
+    /// The request was rejected for a reason unrelated to the secret's state. Nothing was changed.
     Refused(String),
-    /// Nothing, or that it is unknown: it may have taken effect, or may at any later time.
+    /// There was no response, or the server reported an unknown outcome. The request may have taken effect, or may do
+    /// so at any later time.
     Unknown,
 }
 
-/// A point in the run.
+/// A point in time during a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// The place of the moment in the order of all moments.
+    /// The position in the total order of events.
     pub tick: u64,
-    /// Since the run began, for people.
+    /// Time since the start of the run, for display only.
     pub at: Duration,
 }
 
-/// One operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The client and the node that it asked, for people.
+    /// The client and the node that it contacted, for display only.
     pub client: String,
-    /// The secret.
+    /// The secret's name.
     pub key: String,
-    /// The request.
     pub request: Request,
-    /// The earliest time at which the request was sent.
+    /// A lower bound on when the request was sent.
     pub invoked: Moment,
-    /// Time when the client got the result, or gave up; `None` if neither happened.
+    /// When the client received the result or gave up. `None` if neither happened.
     pub completed: Option<Moment>,
-    /// The result.
     pub outcome: Outcome,
 }
 
-/// An operation that has begun. One that is dropped stays unknown.
+/// A handle to an operation in flight. If it is dropped, the outcome stays unknown.
 #[derive(Debug)]
 #[must_use = "an operation that is not completed counts as unknown"]
 pub struct Invocation(usize);
 
-/// The place where all clients of a run note their operations.
+/// Records the operations of all clients in a run.
 #[derive(Clone, Debug)]
 pub struct Recorder {
     ticks: Ticks,
@@ -96,7 +89,7 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// Notes that a client is about to ask.
+    /// Records that a client is about to send a request.
     pub fn invoke(&self, client: &str, key: &str, request: Request) -> Invocation {
         let mut operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
         let invoked = self.now();
@@ -105,7 +98,7 @@ impl Recorder {
         Invocation(operations.len() - 1)
     }
 
-    /// Notes what it heard.
+    /// Records the outcome of an operation.
     pub fn complete(&self, Invocation(position): Invocation, outcome: Outcome) {
         let completed = Some(self.now());
         let mut operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
@@ -115,7 +108,7 @@ impl Recorder {
         }
     }
 
-    /// Everything so far, in the order of invocation.
+    /// Returns all operations so far, in invocation order.
     pub fn history(&self) -> History {
         History { operations: self.operations.lock().unwrap_or_else(PoisonError::into_inner).clone() }
     }
@@ -125,34 +118,32 @@ impl Recorder {
     }
 }
 
-/// The operations of a run, in the order of invocation.
+/// The operations of a run, in invocation order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// All of them.
     pub operations: Vec<Operation>,
 }
 
-/// Number of operations by result.
+/// Operation counts by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// All of them.
     pub operations: usize,
-    /// Writes that were acknowledged.
+    /// Acknowledged writes.
     pub acknowledged: usize,
-    /// Gets that were answered.
+    /// Gets that returned a result.
     pub reads: usize,
-    /// Told no because of the secret's state.
+    /// Writes rejected because of the secret's state.
     pub declined: usize,
-    /// Told no for another reason.
+    /// Requests rejected for any other reason.
     pub refused: usize,
-    /// Writes of unknown fate.
+    /// Writes with an unknown outcome.
     pub unknown: usize,
-    /// Gets without an answer.
+    /// Gets without a response.
     pub unanswered: usize,
 }
 
 impl History {
-    /// The operations of each secret.
+    /// Groups the operations by secret.
     pub fn by_key(&self) -> BTreeMap<&str, Vec<Operation>> {
         let mut keys: BTreeMap<&str, Vec<Operation>> = BTreeMap::new();
         for operation in &self.operations {
@@ -161,7 +152,6 @@ impl History {
         keys
     }
 
-    /// Counts.
     pub fn tally(&self) -> Tally {
         let mut tally = Tally { operations: self.operations.len(), ..Tally::default() };
         for operation in &self.operations {

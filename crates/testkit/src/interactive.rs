@@ -1,4 +1,4 @@
-//! A program that answers line by line.
+//! A child process that speaks a line-based JSON request/response protocol.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::process::Program;
 
-/// A running program that reads JSON by lines and answers each with a line of JSON. Dropping it ends it.
+/// A running process that responds to each line of JSON with a line of JSON. It is killed on drop.
 #[derive(Debug)]
 pub struct Dialog {
     name: String,
@@ -18,10 +18,7 @@ pub struct Dialog {
 }
 
 impl Dialog {
-    /// Starts the program. What it writes to standard error goes to that of the test.
-    ///
-    /// # Errors
-    /// When it cannot be started.
+    /// Starts the process. It inherits the test's stderr.
     pub fn start(program: &Program) -> Result<Self> {
         let mut child = program
             .command()
@@ -34,10 +31,10 @@ impl Dialog {
         Ok(Self { name: program.to_string(), child, input, output })
     }
 
-    /// Says one line and waits for one.
+    /// Sends one line and waits for the response.
     ///
     /// # Errors
-    /// When the program has ended, or says what is no JSON.
+    /// Fails if the process has exited or the response is not JSON.
     pub fn ask(&mut self, question: &Value) -> Result<Value> {
         writeln!(self.input, "{question}").with_context(|| format!("`{}` does not listen", self.name))?;
         self.input.flush()?;

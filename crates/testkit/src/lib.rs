@@ -1,14 +1,13 @@
-//! The harness for tests of whole clusters: real `conclave` processes, clients of every kind, an oracle that knows what
-//! was promised, and a scanner for plaintext on disks.
+//! The harness for cluster tests: real `conclave` processes, clients for every API, an oracle that tracks acknowledged
+//! writes, and a scanner for plaintext on disk.
 //!
-//! A [`Cluster`] is `conclave dev` in a directory of its own. Everything that a test runs gets an environment made
-//! of nothing but `DIR/env` and a search path, so that the developer's own AWS or Conclave settings change nothing.
-//! No test waits for time to pass: it waits with [`until`] for what it needs, and fails when that does not come.
+//! A [`Cluster`] runs `conclave dev` in its own directory. Every process that a test starts gets only the variables
+//! from `DIR/env` and a search path, so the developer's own AWS or Conclave settings have no effect. Tests never sleep.
+//! They poll for a condition with [`until`] and fail on a timeout.
 //!
-//! [`history`] notes what clients asked and heard, [`faults`] breaks things as a seed says, and [`linearizable`]
-//! decides whether one copy of each secret could have answered so.
+//! The harness also records client histories, injects seeded faults, and checks the histories for linearizability.
 //!
-//! Assertions are not made here; the tests make them.
+//! It makes no assertions itself; the tests do.
 
 pub mod aws_cli;
 pub mod bulk_calls;

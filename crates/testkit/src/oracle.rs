@@ -1,16 +1,17 @@
-//! Knows what was promised: for each secret, which writes were acknowledged, refused, or left unknown.
+//! A durability oracle. It tracks which writes to each secret were acknowledged, were rejected or have an unknown
+//! outcome.
 //!
 //! # Correctness
-//! What the oracle demands after the faults, with the cluster healed and nobody writing:
-//! * an acknowledged version is there, with its value;
-//! * a refused version is not there, and its value nowhere;
-//! * an unknown version is there with its value, or not there;
-//! * the current version is acknowledged, and no other write of the secret that was acknowledged was sent after
-//!   that acknowledgement; or it is unknown: a write of unknown fate may take effect at any time after it was sent.
+//! After the faults are healed and writes have stopped, the oracle requires that:
+//! * every acknowledged version exists, with its value;
+//! * no rejected version exists, and its value appears nowhere;
+//! * a version with an unknown outcome either exists with its value or does not exist;
+//! * the current version either was acknowledged, with no other acknowledged write to the secret sent after that
+//!   acknowledgement, or has an unknown outcome, since such a write may take effect at any time after it was sent.
 //!
-//! Order is that of [`Ticks`], which all writers share, and not that of log indexes: a retry of a write that was
-//! applied before answers with the index of the state that it saw, not with that of the write. A write whose retry
-//! with the same token was acknowledged is acknowledged.
+//! Events are ordered by the [`Ticks`] that all writers share, not by log index. A retry of a write that was already
+//! applied returns the index of the state that it saw, not the index of the write. A write counts as acknowledged if a
+//! retry with the same token was acknowledged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,21 +19,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Result, bail, ensure};
 
-/// The order in which all writers of a run send and hear.
+/// A logical clock that orders the requests and responses of all writers in a run.
 #[derive(Clone, Debug, Default)]
 pub struct Ticks(Arc<AtomicU64>);
 
 impl Ticks {
-    /// The next point in time.
+    /// Returns the next tick.
     pub fn next(&self) -> u64 {
         self.0.fetch_add(1, Ordering::SeqCst)
     }
 }
 
-/// The fate of one version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Known {
-    /// Sent, and no answer yet.
+    /// Sent, with no response yet.
     Sent,
     Acknowledged {
         at: u64,
@@ -48,73 +48,68 @@ struct Write {
     known: Known,
 }
 
-/// The final content of one secret.
+/// The observed final state of one secret.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
-    /// The value of each version that was asked for and found.
+    /// The value of each version that was requested and found.
     pub versions: BTreeMap<String, String>,
-    /// The current version; `None` without one or without the secret.
+    /// The current version. `None` if there is none or the secret does not exist.
     pub current: Option<String>,
 }
 
-/// Number of writes by fate.
+/// Write counts by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Acknowledged.
     pub acknowledged: usize,
-    /// Refused.
     pub refused: usize,
-    /// Number of writes whose fate was not known when the load ended.
+    /// Writes whose outcome was unknown when the load stopped.
     pub unknown: usize,
-    /// Of the unknown ones, those that were found to be applied.
+    /// The unknown writes that turned out to have been applied.
     pub unknown_applied: usize,
 }
 
-/// All writes of a run.
+/// A record of all writes in a run.
 #[derive(Clone, Debug, Default)]
 pub struct Oracle {
     secrets: BTreeMap<String, BTreeMap<String, Write>>,
 }
 
 impl Oracle {
-    /// Notes that a write is sent. A retry with the same version is the same write.
+    /// Records that a write is being sent. A retry with the same version counts as the same write.
     pub fn sent(&mut self, secret: &str, version: &str, value: &str, at: u64) {
         let versions = self.secrets.entry(secret.to_owned()).or_default();
         let write = Write { value: value.to_owned(), sent: at, known: Known::Sent };
         versions.entry(version.to_owned()).or_insert(write);
     }
 
-    /// Notes an acknowledgement.
+    /// Records an acknowledgement.
     pub fn acknowledged(&mut self, secret: &str, version: &str, at: u64) {
         self.settle(secret, version, Known::Acknowledged { at });
     }
 
-    /// Notes a refusal. After an attempt that was left unknown, a refused retry settles nothing.
+    /// Records a rejection. If an earlier attempt had an unknown outcome, the outcome stays unknown.
     pub fn refused(&mut self, secret: &str, version: &str) {
         self.settle(secret, version, Known::Refused);
     }
 
-    /// Notes that the fate is not known.
+    /// Records an unknown outcome.
     pub fn unknown(&mut self, secret: &str, version: &str) {
         self.settle(secret, version, Known::Unknown);
     }
 
-    /// Adds the writes of another oracle, of other secrets or other versions.
+    /// Adds the writes of another oracle, which must cover different secrets or versions.
     pub fn merge(&mut self, other: Self) {
         for (secret, versions) in other.secrets {
             self.secrets.entry(secret).or_default().extend(versions);
         }
     }
 
-    /// The secrets with the versions that were written.
+    /// Returns each secret with the versions that were written to it.
     pub fn written(&self) -> impl Iterator<Item = (&str, Vec<&str>)> {
         self.secrets.iter().map(|(secret, versions)| (secret.as_str(), versions.keys().map(String::as_str).collect()))
     }
 
-    /// Compares the promises with the cluster's content. `look` answers for each secret.
-    ///
-    /// # Errors
-    /// The first broken promise.
+    /// Checks the recorded writes against the observed state of each secret, and fails on the first violation.
     pub fn check(&self, seen: &BTreeMap<String, Seen>) -> Result<Counts> {
         let mut counts = Counts::default();
         let nothing = Seen::default();

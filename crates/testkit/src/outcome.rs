@@ -1,18 +1,16 @@
-//! The fate of a request, by its answer over gRPC.
+//! Classifies gRPC errors by whether the request may have taken effect.
 
 use std::fmt;
 
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
-/// A definite no: nothing was changed.
+/// A definite rejection: nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The AWS code, such as `ResourceNotFoundException`.
+    /// The AWS error code, such as `ResourceNotFoundException`.
     pub code: String,
-    /// The gRPC status.
     pub status: Code,
-    /// The text, for people.
     pub message: String,
 }
 
@@ -22,17 +20,17 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// The fate of a write that was not acknowledged.
+/// The outcome of a write that was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// The write was not applied and never will be.
     Refused(Refusal),
-    /// The write may be applied, now or later: the server said so, or said nothing.
+    /// The write may take effect, now or later. The server either said so or did not respond.
     Unknown(String),
 }
 
-/// Judges an error. Only an answer that Conclave itself gave, with its details, is a refusal; a connection that
-/// broke and a server fault leave the fate open.
+/// Classifies an error. Only a response that carries Conclave's error details is a rejection. After a broken connection
+/// or an internal server error, the outcome is unknown.
 pub fn judge(status: &Status) -> Fate {
     match refusal(status) {
         Some(refusal) if !matches!(refusal.status, Code::Unknown | Code::Internal) => Fate::Refused(refusal),
@@ -40,12 +38,12 @@ pub fn judge(status: &Status) -> Fate {
     }
 }
 
-/// Returns whether the server itself answered that the outcome is unknown.
+/// Returns whether the server itself reported an unknown outcome.
 pub fn said_unknown(status: &Status) -> bool {
     refusal(status).is_some_and(|refusal| refusal.status == Code::Unknown)
 }
 
-/// Conclave's own answer, if the error is one.
+/// Returns the error details if the error came from Conclave itself.
 pub fn refusal(status: &Status) -> Option<Refusal> {
     let info = status.get_details_error_info().filter(|info| info.domain == proto::ERROR_DOMAIN)?;
     Some(Refusal { code: info.reason, status: status.code(), message: status.message().to_owned() })

@@ -1,4 +1,4 @@
-//! Ports for servers that a test starts by itself.
+//! Allocates ports for servers that tests start themselves.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, TcpListener};
@@ -7,27 +7,21 @@ use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 
-/// The range of the ports. It lies above those that the system gives to outgoing connections, one of which could take
-/// the port of a server that is down, and above those that `conclave dev` draws.
+/// The range to allocate from. It is above the ephemeral ports, where an outgoing connection could take the port of a
+/// stopped server, and above the ports that `conclave dev` picks.
 const PORTS: Range<u16> = 61_000..65_500;
-/// Ports that are tried before none is taken to be free.
+/// Number of candidates to try before giving up.
 const ATTEMPTS: usize = 1_000;
 
-/// The ports that were given to a test of this process.
+/// The ports already allocated to tests in this process.
 static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
-/// A port of 127.0.0.1 that is free, and that no other test of this process gets.
-///
-/// # Errors
-/// When none is free.
+/// Returns a free port on 127.0.0.1 that no other test in this process will get.
 pub fn free_port() -> Result<u16> {
     free_ports(1)
 }
 
-/// The first of so many such ports in a row.
-///
-/// # Errors
-/// When there is no such row.
+/// Allocates `count` consecutive free ports and returns the first.
 pub fn free_ports(count: u16) -> Result<u16> {
     let mut given = GIVEN.lock().unwrap_or_else(PoisonError::into_inner);
     let is_free = |port: &u16| !given.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();

@@ -1,4 +1,4 @@
-//! Programs in an environment of their own, and what is left of processes.
+//! Runs commands in an isolated environment, and inspects processes through `/proc`.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -12,12 +12,12 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-/// A search path on which every machine finds `sh`.
+/// A `PATH` that contains `sh` on every machine.
 const SEARCH_PATH: &str = "/usr/local/bin:/usr/bin:/bin";
-/// The state of a connection as `/proc` writes it.
+/// The code for an established TCP connection in `/proc`.
 const ESTABLISHED: &str = "01";
 
-/// A program to run to its end. Its environment holds only the given variables.
+/// A command to run to completion. Its environment contains only the given variables.
 #[derive(Clone, Debug)]
 pub struct Program {
     path: PathBuf,
@@ -28,7 +28,7 @@ pub struct Program {
 }
 
 impl Program {
-    /// Names the program. Its home is `home`, so that it finds no user's configuration.
+    /// Creates a command with `HOME` set to `home`, so that it finds no user configuration.
     pub fn new(path: impl Into<PathBuf>, home: &Path) -> Self {
         let environment =
             [("PATH", OsStr::new(SEARCH_PATH)), ("HOME", home.as_os_str()), ("LC_ALL", OsStr::new("C.UTF-8"))];
@@ -41,14 +41,12 @@ impl Program {
         }
     }
 
-    /// Adds arguments.
     #[must_use]
     pub fn args<A: AsRef<OsStr>>(mut self, arguments: impl IntoIterator<Item = A>) -> Self {
         self.arguments.extend(arguments.into_iter().map(|argument| argument.as_ref().to_owned()));
         self
     }
 
-    /// Sets environment variables.
     #[must_use]
     pub fn envs<N: AsRef<OsStr>, V: AsRef<OsStr>>(mut self, variables: impl IntoIterator<Item = (N, V)>) -> Self {
         for (name, value) in variables {
@@ -57,24 +55,24 @@ impl Program {
         self
     }
 
-    /// Runs in `directory`.
+    /// Sets the working directory.
     #[must_use]
     pub fn in_directory(mut self, directory: &Path) -> Self {
         self.directory = Some(directory.to_owned());
         self
     }
 
-    /// Gives `bytes` on standard input; without this, it is empty.
+    /// Sets the standard input, which is empty by default.
     #[must_use]
     pub fn stdin(mut self, bytes: impl Into<Vec<u8>>) -> Self {
         self.stdin = bytes.into();
         self
     }
 
-    /// Runs it to its end.
+    /// Runs the command to completion.
     ///
     /// # Errors
-    /// When it cannot be started or watched; how it ended is in the answer.
+    /// Fails only if the process cannot be spawned or waited for. The exit status is in the result.
     pub fn run(&self) -> Result<Finished> {
         let mut child = self
             .command()
@@ -86,7 +84,7 @@ impl Program {
         let mut stdin = child.stdin.take().context("the program has no standard input")?;
         let input = self.stdin.clone();
         let writer = std::thread::spawn(move || match stdin.write_all(&input) {
-            // A program that does not read its input is not at fault.
+            // It is not an error if the process does not read its input.
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
             _ => Ok(()),
         });
@@ -100,7 +98,7 @@ impl Program {
         })
     }
 
-    /// The command, for callers that start the process themselves.
+    /// Returns a `Command`, for callers that spawn the process themselves.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.path);
         command.args(&self.arguments).env_clear().envs(&self.environment);
@@ -118,24 +116,18 @@ impl std::fmt::Display for Program {
     }
 }
 
-/// A program that has ended.
+/// The output and exit status of a process.
 #[derive(Clone, Debug)]
 pub struct Finished {
-    /// The command line.
     pub command: String,
-    /// The exit status; `None` after a signal.
+    /// The exit code, or `None` if the process was killed by a signal.
     pub code: Option<i32>,
-    /// The standard output.
     pub stdout: String,
-    /// The standard error.
     pub stderr: String,
 }
 
 impl Finished {
-    /// The program's standard output.
-    ///
-    /// # Errors
-    /// When its exit status is not 0, with both outputs.
+    /// Returns stdout. If the exit code is not 0, fails with an error that includes stdout and stderr.
     pub fn success(self) -> Result<String> {
         if self.code == Some(0) {
             return Ok(self.stdout);
@@ -143,10 +135,7 @@ impl Finished {
         bail!("`{}` ended with {:?}\nstdout: {}\nstderr: {}", self.command, self.code, self.stdout, self.stderr)
     }
 
-    /// The program's standard output as JSON.
-    ///
-    /// # Errors
-    /// When its exit status is not 0, or what it printed is not JSON.
+    /// Parses stdout as JSON. Fails if the exit code is not 0.
     pub fn json(self) -> Result<Value> {
         let command = self.command.clone();
         let text = self.success()?;
@@ -154,7 +143,7 @@ impl Finished {
     }
 }
 
-/// Sends a signal to a process; one that is gone is none of our business.
+/// Sends a signal to a process. Does nothing if the process has exited.
 pub fn signal(pid: u32, signal: Signal) {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
     if let Some(pid) = pid {
@@ -162,18 +151,18 @@ pub fn signal(pid: u32, signal: Signal) {
     }
 }
 
-/// Returns whether any thread of the process runs. A killed process keeps its ports and locks until the last of them
-/// has ended, although its first thread, which is all that `/proc/PID/stat` shows, may be a zombie long before.
+/// Returns whether any thread of the process is alive. A killed process holds its ports and locks until its last thread
+/// exits, but `/proc/PID/stat` shows only the main thread, which may become a zombie much earlier.
 pub fn is_alive(pid: u32) -> bool {
     let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else { return false };
     threads.flatten().any(|thread| {
-        // The state stands behind the command's name, which may hold anything but ends at the last parenthesis.
+        // The state follows the command name, which may contain any character but ends at the last parenthesis.
         let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
         stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with(['Z', 'X']))
     })
 }
 
-/// Returns whether every thread of the process stands still after SIGSTOP.
+/// Returns whether every thread of the process has stopped after SIGSTOP.
 pub fn is_stopped(pid: u32) -> bool {
     let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else { return false };
     threads.flatten().all(|thread| {
@@ -182,7 +171,7 @@ pub fn is_stopped(pid: u32) -> bool {
     })
 }
 
-/// The value that follows an option on the command line of a process.
+/// Returns the value that follows `option` on a process's command line.
 pub fn argument_after(pid: u32, option: &str) -> Option<PathBuf> {
     let command = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let mut arguments = command.split(|byte| *byte == 0);
@@ -190,12 +179,10 @@ pub fn argument_after(pid: u32, option: &str) -> Option<PathBuf> {
     arguments.next().map(|argument| OsStr::from_bytes(argument).into())
 }
 
-/// Bytes that were sent to a port of this machine's IPv4 and that no process has read yet.
-///
-/// # Errors
-/// When the kernel does not tell.
+/// Returns the number of unread bytes in the receive queues of a local IPv4 TCP port.
 pub fn unread_bytes(port: u16) -> Result<u64> {
-    // proc_pid_net(5): number, local and remote address:port, state, tx_queue:rx_queue; all but the first hexadecimal.
+    // Columns per proc_pid_net(5): number, local address:port, remote address:port, state, tx_queue:rx_queue. All but
+    // the first are hex.
     let sockets = fs::read_to_string("/proc/self/net/tcp")?;
     let local_port = format!(":{port:04X}");
     let mut unread = 0;
@@ -210,10 +197,7 @@ pub fn unread_bytes(port: u16) -> Result<u64> {
     Ok(unread)
 }
 
-/// User and system CPU time of a process, in clock ticks (100 a second on Linux).
-///
-/// # Errors
-/// When the process is gone.
+/// Returns a process's user and system CPU time, in clock ticks (100 per second on Linux).
 pub fn cpu_ticks(pid: u32) -> Result<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let (_, rest) = stat.rsplit_once(") ").context("/proc has no process name")?;
@@ -224,18 +208,14 @@ pub fn cpu_ticks(pid: u32) -> Result<u64> {
     Ok(field(14)? + field(15)?)
 }
 
-/// Bytes of memory that a process has.
-///
-/// # Errors
-/// When the process is gone.
+/// Returns a process's resident set size, in bytes.
 pub fn resident(pid: u32) -> Result<usize> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let kilobytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
     Ok(kilobytes.context("the system does not tell")?.parse::<usize>()? << 10)
 }
 
-/// Returns whether the process was started with an argument or a program under `directory`: a process id may have been
-/// used again.
+/// Returns whether the process's command line mentions `directory`. This guards against PID reuse.
 pub fn belongs_to(pid: u32, directory: &Path) -> bool {
     let command = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let directory = directory.as_os_str().as_encoded_bytes();
@@ -270,7 +250,7 @@ mod tests {
     fn a_stopped_process_stands_still_until_it_goes_on() {
         let mut child = Command::new("/bin/sh").args(["-c", "read line"]).stdin(Stdio::piped()).spawn().unwrap();
         let pid = child.id();
-        // The kernel shows the command line a little after the start.
+        // The command line appears in `/proc` shortly after the process starts.
         let script = crate::until("a command line", crate::PATIENCE, || Ok(argument_after(pid, "-c"))).unwrap();
         assert_eq!(script, Path::new("read line"));
         assert!(!is_stopped(pid));

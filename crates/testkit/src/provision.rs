@@ -25,7 +25,7 @@ fn missing(tool: &str) -> String {
     format!("{TOOLS_VARIABLE} does not provide `{tool}`: run the tests with `cargo xtask test`")
 }
 
-/// Paths of the programs that tests run.
+/// Paths of the external binaries that tests run.
 #[derive(Clone, Debug)]
 pub struct Provision {
     binary: PathBuf,
@@ -38,10 +38,8 @@ pub struct Provision {
 }
 
 impl Provision {
-    /// Reads the variables.
-    ///
-    /// # Errors
-    /// When [`BINARY_VARIABLE`] names no file.
+    /// Reads the paths from the environment. Only [`BINARY_VARIABLE`] is required; a missing tool is reported when a
+    /// test asks for it.
     pub fn from_environment() -> Result<Self> {
         let binary = file(BINARY_VARIABLE).with_context(|| {
             format!("{BINARY_VARIABLE} does not name the conclave binary: run the tests with `cargo xtask test`")
@@ -57,13 +55,11 @@ impl Provision {
         })
     }
 
-    /// The same with another build of Conclave.
     #[must_use]
     pub fn with_binary(self, binary: &Path) -> Self {
         Self { binary: binary.to_owned(), ..self }
     }
 
-    /// The `conclave` binary.
     pub fn binary(&self) -> &Path {
         &self.binary
     }
@@ -108,7 +104,8 @@ impl Provision {
         self.strace.as_deref().with_context(|| missing("strace"))
     }
 
-    /// Variables by which a program has a clock that is so many days ahead. Its timers stay as they are.
+    /// Returns environment variables that advance the wall clock of a process by `days`. The monotonic clock is
+    /// unaffected.
     ///
     /// # Errors
     /// If the tool is not installed.
@@ -121,17 +118,14 @@ impl Provision {
         ])
     }
 
-    /// A program that was built beside the binary, such as an example's `examples/NAME`.
-    ///
-    /// # Errors
-    /// When it was not built.
+    /// Returns the path of another build artifact, relative to the directory of the binary, such as `examples/NAME`.
     pub fn beside_binary(&self, name: &str) -> Result<PathBuf> {
         let path = self.binary.parent().map(|dir| dir.join(name)).filter(|path| path.is_file());
         path.with_context(|| format!("{name} was not built: run the tests with `cargo xtask test`"))
     }
 }
 
-/// The root of the source tree.
+/// Returns the workspace root.
 pub fn source_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }

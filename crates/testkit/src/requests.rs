@@ -1,8 +1,7 @@
-//! Requests of the gRPC API with the members that most tests give.
+//! Constructors for gRPC requests with the fields that most tests set.
 
 use proto::secrets::v1::{CreateSecretRequest, DeleteSecretRequest, GetSecretValueRequest, PutSecretValueRequest};
 
-/// CreateSecret with a text.
 pub fn create_secret(name: &str, token: &str, value: &str) -> CreateSecretRequest {
     CreateSecretRequest {
         name: name.to_owned(),
@@ -17,7 +16,6 @@ pub fn create_secret(name: &str, token: &str, value: &str) -> CreateSecretReques
     }
 }
 
-/// PutSecretValue with a text.
 pub fn put_secret_value(secret: &str, token: &str, value: &str) -> PutSecretValueRequest {
     PutSecretValueRequest {
         secret_id: secret.to_owned(),
@@ -30,12 +28,12 @@ pub fn put_secret_value(secret: &str, token: &str, value: &str) -> PutSecretValu
     }
 }
 
-/// GetSecretValue of a version, or of the current one.
+/// Builds a GetSecretValue request for `version`, or for the current version.
 pub fn secret_value(secret: &str, version: Option<&str>) -> GetSecretValueRequest {
     GetSecretValueRequest { secret_id: secret.to_owned(), version_id: version.map(str::to_owned), version_stage: None }
 }
 
-/// DeleteSecret at once.
+/// Builds a DeleteSecret request without a recovery window.
 pub fn force_delete(secret: &str) -> DeleteSecretRequest {
     DeleteSecretRequest {
         secret_id: secret.to_owned(),

@@ -1,4 +1,4 @@
-//! A real S3-compatible store: SeaweedFS in a directory of its own, with TLS, one bucket, and one access key.
+//! Runs a real S3-compatible store: SeaweedFS in a temporary directory, with TLS, one bucket and one access key.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -19,15 +19,14 @@ use crate::databases::write_certificates;
 use crate::ports::free_ports;
 use crate::wait::{PATIENCE, until_async};
 
-/// The bucket.
 pub const BUCKET: &str = "backup";
-/// The profile in [`StoreServer::aws_config`].
+/// The profile name in [`StoreServer::aws_config`].
 pub const PROFILE: &str = "store";
 
 const ACCESS_KEY_ID: &str = "AKIAOFTHETESTSSTORE0";
 const SECRET_ACCESS_KEY: &str = "of/the+store+that/the+tests+start+000000";
 const REGION: &str = "us-east-1";
-/// Options of the program that want a port. The first one is that of clients.
+/// The SeaweedFS options that take a port. The first is the client port.
 const PORTS: [&str; 8] = [
     "s3.port",
     "s3.port.grpc",
@@ -38,10 +37,9 @@ const PORTS: [&str; 8] = [
     "volume.port",
     "volume.port.grpc",
 ];
-/// Time for one answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A store that ends with this value.
+/// A running store, killed on drop.
 #[derive(Debug)]
 pub struct StoreServer {
     port: u16,
@@ -51,10 +49,7 @@ pub struct StoreServer {
 }
 
 impl StoreServer {
-    /// Starts a store on 127.0.0.1. Its certificate is for that address.
-    ///
-    /// # Errors
-    /// When the software is missing, or does not start.
+    /// Starts a store on 127.0.0.1, with a certificate for that address.
     pub async fn start() -> Result<Self> {
         let program = crate::tool("seaweedfs")?;
         let dir = TempDir::with_prefix("conclave-store-")?;
@@ -65,7 +60,7 @@ impl StoreServer {
         fs::write(server.aws_config(), server.profile())?;
         until_async("a store to start", PATIENCE, async || {
             ensure!(server.process.try_wait()?.is_none(), "the store has ended: {}", server.log());
-            // The store refuses until its parts have found each other.
+            // The store rejects requests until its components have discovered each other.
             Ok(server.make_bucket().await.ok())
         })
         .await
@@ -73,22 +68,21 @@ impl StoreServer {
         Ok(server)
     }
 
-    /// The URL.
     pub fn endpoint(&self) -> String {
         format!("https://127.0.0.1:{}", self.port)
     }
 
-    /// The file with the authority of its certificate, PEM.
+    /// Returns the path of the store's CA certificate (PEM).
     pub fn ca_file(&self) -> PathBuf {
         self.dir.path().join("ca.pem")
     }
 
-    /// The access key as a secret of the cluster has it.
+    /// Returns the access key as JSON, in the format of the cluster's credentials secret.
     pub fn credentials(&self) -> String {
         json!({ "access_key_id": ACCESS_KEY_ID, "secret_access_key": SECRET_ACCESS_KEY }).to_string()
     }
 
-    /// A configuration of AWS's tools, whose profile [`PROFILE`] is for this store.
+    /// Returns the path of an AWS config file whose [`PROFILE`] profile points to this store.
     pub fn aws_config(&self) -> PathBuf {
         self.dir.path().join("aws-config")
     }
@@ -102,10 +96,6 @@ impl StoreServer {
         )
     }
 
-    /// Enables versioning for the bucket.
-    ///
-    /// # Errors
-    /// If the store refuses.
     pub async fn enable_versioning(&self) -> Result<()> {
         let body = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
         let status = self.send(Method::PUT, "?versioning=", body).await?;
@@ -113,10 +103,7 @@ impl StoreServer {
         Ok(())
     }
 
-    /// Deletes an object without a version ID, which in a versioned bucket only adds a delete marker.
-    ///
-    /// # Errors
-    /// If the store refuses.
+    /// Deletes an object without a version ID. In a versioned bucket, this only adds a delete marker.
     pub async fn delete(&self, key: &str) -> Result<()> {
         let status = self.send(Method::DELETE, &format!("/{key}"), "").await?;
         ensure!(status.is_success(), "the store responded with {status}");
@@ -125,7 +112,7 @@ impl StoreServer {
 
     async fn make_bucket(&self) -> Result<()> {
         let status = self.send(Method::PUT, "", "").await?;
-        // An attempt whose answer came too late may have made it.
+        // An earlier attempt that timed out may have created the bucket.
         ensure!(status.is_success() || status == StatusCode::CONFLICT, "the store answers with {status}");
         Ok(())
     }
@@ -184,11 +171,11 @@ fn serve(program: &Path, dir: &Path, first_port: u16) -> Result<Child> {
         ("s3.key.file", path("key.pem")),
         ("s3.localSocket", path("s3.socket")),
         ("filer.localSocket", path("filer.socket")),
-        // Zero switches it off.
+        // Zero disables the listener.
         ("s3.port.iceberg", "0".to_owned()),
-        // The program would report to its makers.
+        // Telemetry is on by default.
         ("master.telemetry", "false".to_owned()),
-        // A bucket gets several volumes at once.
+        // Each bucket allocates several volumes at once.
         ("master.volumeSizeLimitMB", "256".to_owned()),
         ("volume.max", "50".to_owned()),
     ] {

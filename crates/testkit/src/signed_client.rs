@@ -1,4 +1,5 @@
-//! AWS JSON over HTTPS, signed by AWS's own signer and open to tampering.
+//! An HTTPS client for the AWS API. It uses AWS's own SigV4 signer and lets tests modify a request before or after
+//! signing.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,12 +25,12 @@ use tokio_rustls::rustls::pki_types::ServerName;
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 const FORM: &str = "application/x-www-form-urlencoded";
 
-/// A client of one node's AWS front. It keeps its connections for later requests, as AWS's SDKs do.
+/// A client for one node's AWS API. Like the AWS SDKs, it reuses connections.
 #[derive(Clone)]
 pub struct SignedClient {
     address: String,
     tls: Arc<ClientConfig>,
-    /// Connections without a request under way. All clients that were made of one share them.
+    /// The connection pool, shared by all clients derived from the same original.
     idle: Arc<Mutex<Vec<SignedConnection>>>,
     access_key_id: String,
     secret_access_key: String,
@@ -38,12 +39,11 @@ pub struct SignedClient {
     service: AwsService,
 }
 
-/// The service that a client calls.
 #[derive(Clone, Copy, Debug)]
 struct AwsService {
     signing_name: &'static str,
     target_prefix: &'static str,
-    /// The API version in the forms of the query protocol.
+    /// The API version sent in Query protocol requests.
     version: &'static str,
 }
 
@@ -63,31 +63,21 @@ impl fmt::Debug for SignedClient {
 
 const IAM: AwsService = AwsService { signing_name: "iam", target_prefix: "", version: "2010-05-08" };
 
-/// An answer.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// The HTTP status.
     pub status: StatusCode,
-    /// The headers.
     pub headers: HeaderMap,
-    /// The body as it came.
     pub body: String,
 }
 
 impl Answer {
-    /// Returns the response if it is a success.
-    ///
-    /// # Errors
-    /// The status and the body of any other response.
+    /// Returns the response if it is a success, and otherwise an error with its status and body.
     pub fn success(self) -> Result<Self> {
         ensure!(self.status.is_success(), "{}: {}", self.status, self.body);
         Ok(self)
     }
 
-    /// The body as JSON; an empty one is null.
-    ///
-    /// # Errors
-    /// When it is not JSON.
+    /// Parses the body as JSON. An empty body yields null.
     pub fn json(&self) -> Result<Value> {
         if self.body.is_empty() {
             return Ok(Value::Null);
@@ -95,26 +85,20 @@ impl Answer {
         serde_json::from_str(&self.body).with_context(|| format!("not JSON: {:?}", self.body))
     }
 
-    /// The text of the first element of that name in an answer that is XML.
-    ///
-    /// # Errors
-    /// When there is none.
+    /// Returns the text of the first XML element called `name`.
     pub fn element(&self, name: &str) -> Result<&str> {
         let text = self.body.split_once(&format!("<{name}>")).and_then(|(_, rest)| rest.split_once('<'));
         text.map(|(text, _)| text).with_context(|| format!("no {name} in {:?}", self.body))
     }
 
-    /// The error code that SDKs read from the body; empty for a success.
+    /// Returns the error code that SDKs read from the body, or an empty string on success.
     pub fn error_code(&self) -> String {
         self.json().ok().and_then(|body| body["__type"].as_str().map(str::to_owned)).unwrap_or_default()
     }
 }
 
 impl SignedClient {
-    /// Makes a client of the node at `address`, `host:port`, which trusts the authority `ca`, PEM.
-    ///
-    /// # Errors
-    /// When `ca` cannot be read.
+    /// Creates a client for the node at `address` (`host:port`) that trusts the PEM-encoded CA certificate `ca`.
     pub fn new(address: &str, ca: &str, access_key_id: &str, secret_access_key: &str, region: &str) -> Result<Self> {
         let mut tls = ClientConfig::clone(&*net::tls::client_config(ca, None)?);
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
@@ -130,112 +114,87 @@ impl SignedClient {
         })
     }
 
-    /// The same client with another access key.
     #[must_use]
     pub fn with_key(&self, access_key_id: &str, secret_access_key: &str) -> Self {
         let (id, secret) = (access_key_id.to_owned(), secret_access_key.to_owned());
         Self { access_key_id: id, secret_access_key: secret, session_token: None, ..self.clone() }
     }
 
-    /// The same client with the credentials of a session.
     #[must_use]
     pub fn in_session(&self, access_key_id: &str, secret_access_key: &str, token: &str) -> Self {
         Self { session_token: Some(token.to_owned()), ..self.with_key(access_key_id, secret_access_key) }
     }
 
-    /// The same client with another secret of its access key.
     #[must_use]
     pub fn with_secret(&self, secret_access_key: &str) -> Self {
         self.with_key(&self.access_key_id, secret_access_key)
     }
 
-    /// The same client, signing for another region.
     #[must_use]
     pub fn in_region(&self, region: &str) -> Self {
         Self { region: region.to_owned(), ..self.clone() }
     }
 
-    /// The same client, for KMS.
     #[must_use]
     pub fn kms(&self) -> Self {
         Self { service: KMS, ..self.clone() }
     }
 
-    /// The same client, for IAM.
     #[must_use]
     pub fn of_iam(&self) -> Self {
         Self { service: IAM, region: "us-east-1".to_owned(), ..self.clone() }
     }
 
-    /// The same client, for STS.
     #[must_use]
     pub fn of_sts(&self) -> Self {
         Self { service: STS, ..self.clone() }
     }
 
-    /// The same client, for CloudWatch.
     #[must_use]
     pub fn of_cloudwatch(&self) -> Self {
         Self { service: CLOUDWATCH, ..self.clone() }
     }
 
-    /// The same client, for SNS.
     #[must_use]
     pub fn of_sns(&self) -> Self {
         Self { service: SNS, ..self.clone() }
     }
 
-    /// The same client, for CloudWatch Logs.
     #[must_use]
     pub fn of_logs(&self) -> Self {
         Self { service: LOGS, ..self.clone() }
     }
 
-    /// Calls an operation of Secrets Manager, or of the service that it was made for.
+    /// Calls a JSON operation of the client's service, which is Secrets Manager by default.
     ///
     /// # Errors
-    /// When there is no answer; a refusal is an answer.
+    /// Fails only if no response arrives. An error response is returned as `Ok`.
     pub async fn call(&self, operation: &str, body: &Value) -> Result<Answer> {
         let request = self.request(operation, &body.to_string());
         self.send(self.sign(request, SystemTime::now())?).await
     }
 
-    /// Calls an operation of IAM, whose answers are XML.
-    ///
-    /// # Errors
-    /// When there is no answer; a refusal is an answer.
+    /// Calls an IAM operation. The response is XML, and an error response is returned as `Ok`.
     pub async fn iam(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
         self.of_iam().query(action, parameters).await
     }
 
-    /// Calls an operation of STS, whose answers are XML.
-    ///
-    /// # Errors
-    /// When there is no answer; a refusal is an answer.
+    /// Calls an STS operation. The response is XML, and an error response is returned as `Ok`.
     pub async fn sts(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
         self.of_sts().query(action, parameters).await
     }
 
-    /// Calls an operation of CloudWatch, whose responses are XML.
-    ///
-    /// # Errors
-    /// There is no response; a rejection is a response.
+    /// Calls a CloudWatch operation. The response is XML, and an error response is returned as `Ok`.
     pub async fn cloudwatch(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
         self.of_cloudwatch().query(action, parameters).await
     }
 
-    /// Calls an operation of SNS, whose responses are XML.
-    ///
-    /// # Errors
-    /// There is no response; a rejection is a response.
+    /// Calls an SNS operation. The response is XML, and an error response is returned as `Ok`.
     pub async fn sns(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
         self.of_sns().query(action, parameters).await
     }
 
-    /// Subscribes a webhook to the topic with this name, which is created if necessary. Returns the topic's ARN.
-    ///
-    /// # Errors
-    /// Either request fails.
+    /// Subscribes a webhook to `topic`, creating the topic if necessary. Returns the topic ARN.
     pub async fn subscribe(&self, topic: &str, url: &str, attributes: &[(&str, &str)]) -> Result<String> {
         let arn = self.sns("CreateTopic", &[("Name", topic)]).await?.element("TopicArn")?.to_owned();
         let entries = (1..).zip(attributes).flat_map(|(number, (key, value))| {
@@ -248,12 +207,11 @@ impl SignedClient {
         Ok(arn)
     }
 
-    /// Sends a form.
     async fn query(&self, action: &str, parameters: &[(&str, &str)]) -> Result<Answer> {
         self.send(self.sign(self.query_request(action, parameters), SystemTime::now())?).await
     }
 
-    /// Builds an unsigned request in the query protocol of the client's service.
+    /// Builds an unsigned Query protocol request for the client's service.
     pub fn query_request(&self, action: &str, parameters: &[(&str, &str)]) -> Request<Bytes> {
         let always = [("Version", self.service.version), ("Action", action)];
         let encoded = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
@@ -262,7 +220,7 @@ impl SignedClient {
         self.form(action, &pairs.collect::<Vec<_>>().join("&"))
     }
 
-    /// An unsigned request with a form, as it is.
+    /// Builds an unsigned request with `form` as its verbatim body.
     pub fn form(&self, action: &str, form: &str) -> Request<Bytes> {
         let mut request = self.request(action, form);
         request.headers_mut().remove("x-amz-target");
@@ -270,7 +228,7 @@ impl SignedClient {
         request
     }
 
-    /// An unsigned request.
+    /// Builds an unsigned JSON protocol request.
     pub fn request(&self, operation: &str, body: &str) -> Request<Bytes> {
         let mut request = Request::new(Bytes::copy_from_slice(body.as_bytes()));
         *request.method_mut() = http::Method::POST;
@@ -286,10 +244,7 @@ impl SignedClient {
         request
     }
 
-    /// Signs a request as of `time`.
-    ///
-    /// # Errors
-    /// When the signer refuses it.
+    /// Signs a request with `time` as the signing time.
     pub fn sign(&self, mut request: Request<Bytes>, time: SystemTime) -> Result<Request<Bytes>> {
         let credentials =
             Credentials::new(&self.access_key_id, &self.secret_access_key, self.session_token.clone(), None, "test");
@@ -310,10 +265,7 @@ impl SignedClient {
         Ok(request)
     }
 
-    /// Sends a request as it is, over HTTP/1.1.
-    ///
-    /// # Errors
-    /// When there is no answer.
+    /// Sends a request unmodified over a pooled HTTP/1.1 connection.
     pub async fn send(&self, request: Request<Bytes>) -> Result<Answer> {
         let mut request = request.map(Full::new);
         loop {
@@ -325,7 +277,7 @@ impl SignedClient {
                 self.idle().push(connection);
                 return Ok(answer);
             };
-            // The node may have ended the connection meanwhile. A request that was not sent goes over another one.
+            // The node may have closed the idle connection. An unsent request is retried on another one.
             if connection.sender.ready().await.is_err() {
                 continue;
             }
@@ -347,10 +299,7 @@ impl SignedClient {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Opens a connection for many requests.
-    ///
-    /// # Errors
-    /// When the node does not take it.
+    /// Opens a persistent connection outside the pool.
     pub async fn connect(&self) -> Result<SignedConnection> {
         let (host, _) = self.address.rsplit_once(':').context("the address has no port")?;
         let socket = TcpStream::connect(&self.address).await?;
@@ -362,7 +311,7 @@ impl SignedClient {
     }
 }
 
-/// An open connection to the AWS front. Dropping it closes it.
+/// An open connection to the AWS API, closed on drop.
 #[derive(Debug)]
 pub struct SignedConnection {
     sender: http1::SendRequest<Full<Bytes>>,
@@ -370,15 +319,15 @@ pub struct SignedConnection {
 }
 
 impl SignedConnection {
-    /// Returns whether the connection is still open; a node closes one that is idle.
+    /// Returns whether the connection is still open. Nodes close idle connections.
     pub fn is_open(&self) -> bool {
         !self.sender.is_closed()
     }
 
-    /// Sends a request as it is, over HTTP/1.1.
+    /// Sends a request unmodified over HTTP/1.1.
     ///
     /// # Errors
-    /// When there is no answer; the connection is of no use then.
+    /// Fails if no response arrives, which leaves the connection unusable.
     pub async fn send(&mut self, request: Request<Bytes>) -> Result<Answer> {
         self.sender.ready().await?;
         read(self.sender.send_request(request.map(Full::new)).await?).await

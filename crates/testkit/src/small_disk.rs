@@ -1,4 +1,4 @@
-//! A disk that is soon full: a tmpfs in place of a directory. Mounting takes root.
+//! Simulates a full disk by mounting a small tmpfs over a directory. Mounting requires root.
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File};
@@ -9,23 +9,23 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// The file that takes the space away.
+/// The file that consumes the free space.
 const FILLER: &str = "filler";
-/// The filler grows and shrinks by pages, which is what a tmpfs counts.
+/// A tmpfs accounts for space in pages, so the filler grows and shrinks by pages.
 const PAGE_BYTES: usize = 4 << 10;
 
-/// A directory on a small disk of its own, which is gone when this is dropped.
+/// A directory on its own tmpfs, which is unmounted on drop.
 #[derive(Debug)]
 pub struct SmallDisk {
     directory: PathBuf,
 }
 
 impl SmallDisk {
-    /// Moves a directory to a disk of `bytes`. No process may use it meanwhile; the old directory stays beside it as
+    /// Moves a directory onto a tmpfs of `bytes`. No process may use it during the move. The original is kept as
     /// `*.before`.
     ///
     /// # Errors
-    /// When this process may not mount, or the files do not fit.
+    /// Fails if this process is not allowed to mount, or if the files do not fit.
     pub fn under(directory: &Path, bytes: u64) -> Result<Self> {
         let before = directory.with_extension("before");
         fs::rename(directory, &before).with_context(|| format!("cannot rename {}", directory.display()))?;
@@ -37,15 +37,12 @@ impl SmallDisk {
             directory,
         )?;
         let disk = Self { directory: directory.to_owned() };
-        // With the dot, the files that are in the directory and not the directory itself.
+        // The trailing dot copies the contents rather than the directory itself.
         run("cp", [OsStr::new("-a"), before.join(".").as_os_str()], directory)?;
         Ok(disk)
     }
 
-    /// Takes all the space that is left but `spared` bytes, in whole pages.
-    ///
-    /// # Errors
-    /// When writing fails for another reason than that there is no space.
+    /// Consumes all free space except for `spared` bytes, in whole pages.
     pub fn fill(&self, spared: u64) -> Result<()> {
         let mut filler = File::options().create(true).append(true).open(self.filler())?;
         loop {
@@ -60,10 +57,7 @@ impl SmallDisk {
         Ok(())
     }
 
-    /// Gives the space back.
-    ///
-    /// # Errors
-    /// When it was not filled.
+    /// Releases the space consumed by [`Self::fill`]. Fails if the disk was not filled.
     pub fn free(&self) -> Result<()> {
         fs::remove_file(self.filler()).context("cannot free the disk")
     }
@@ -75,7 +69,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily: after a failed test a process may be in it still.
+        // Unmount lazily, because a process may still be using the directory after a failed test.
         let _in_vain = run("umount", [OsStr::new("--lazy")], &self.directory);
     }
 }

@@ -1,8 +1,8 @@
-//! The system calls of a process, in order, as strace sees them.
+//! Records the system calls of a process, in order, with strace.
 //!
-//! A thread stands still from the moment that strace is told of the end of a call until strace has noted it, and before
-//! a call begins until strace has noted that. So a call that is noted to have ended before another one is noted to have
-//! begun did end before it began, also in another process that another strace watches.
+//! A traced thread is stopped at each system call entry and exit until strace has recorded the event. So if one call is
+//! recorded as returning before another is recorded as starting, it really did, even across processes traced by
+//! different strace instances.
 
 use std::fs;
 use std::path::Path;
@@ -15,37 +15,36 @@ use tempfile::NamedTempFile;
 use crate::process::signal;
 use crate::wait::{PATIENCE, until};
 
-/// One call that has ended.
+/// A completed system call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// The name.
     pub name: String,
-    /// The arguments as strace shows them, with the files of descriptors.
+    /// The arguments as strace prints them, with file descriptors resolved to paths.
     pub arguments: String,
-    /// The return value; `None` if it is no number, or was cut off.
+    /// The return value, or `None` if it is not a number or was truncated.
     pub result: Option<i64>,
-    /// Microseconds since the epoch when it began.
+    /// The entry time, in microseconds since the Unix epoch.
     pub began: u64,
-    /// Microseconds since the epoch when it had ended.
+    /// The return time, in microseconds since the Unix epoch.
     pub ended: u64,
 }
 
 impl Call {
-    /// The file or the socket that its first argument stands for: a path, or `TCP:[ours->theirs]`.
+    /// Returns the file or socket that the first argument refers to: a path, or `TCP:[local->remote]`.
     pub fn descriptor(&self) -> Option<&str> {
         let (_, rest) = self.arguments.split_once('<')?;
-        // `->` stands in the middle of a connection.
+        // Skip the `->` inside a socket description.
         let end = rest.match_indices('>').map(|(at, _)| at).find(|at| !rest[..*at].ends_with('-'))?;
         rest.get(..end)
     }
 
-    /// The text in quotation marks at `position`, counted from 0.
+    /// Returns the quoted string at the zero-based `position`.
     pub fn text(&self, position: usize) -> Option<&str> {
         self.arguments.split('"').nth(2 * position + 1)
     }
 }
 
-/// A strace that watches a process until it is finished.
+/// An strace process attached to another process.
 #[derive(Debug)]
 pub struct Strace {
     pid: u32,
@@ -54,10 +53,11 @@ pub struct Strace {
 }
 
 impl Strace {
-    /// Attaches to all threads of a process and notes the calls of these names; `more` are further arguments.
+    /// Attaches to all threads of a process and records the system calls named in `calls`. `more` holds extra strace
+    /// arguments.
     ///
     /// # Errors
-    /// When strace is missing or may not attach: servers are not dumpable, so it takes root.
+    /// Fails if strace is missing or cannot attach. Servers are not dumpable, so attaching requires root.
     pub fn attach(program: &Path, pid: u32, calls: &[&str], more: &[&str]) -> Result<Self> {
         let output = NamedTempFile::new()?;
         let mut command = Command::new(program);
@@ -72,10 +72,7 @@ impl Strace {
         Ok(strace)
     }
 
-    /// Detaches and answers the calls in the order of their ends.
-    ///
-    /// # Errors
-    /// When strace does not end or its output cannot be read.
+    /// Detaches and returns the calls, ordered by return time.
     pub fn finish(mut self) -> Result<Vec<Call>> {
         signal(self.strace.id(), Signal::INT);
         until("the end of strace", PATIENCE, || Ok(self.strace.try_wait()?))?;
@@ -99,7 +96,7 @@ impl Drop for Strace {
     }
 }
 
-/// Reads strace's lines. A call during which another thread was noted takes two of them.
+/// Parses strace output. A call that overlaps with an event on another thread spans two lines.
 fn calls(output: &str) -> Result<Vec<Call>> {
     let mut unfinished: Vec<(&str, u64, &str)> = Vec::new();
     let mut calls = Vec::new();
@@ -121,7 +118,7 @@ fn calls(output: &str) -> Result<Vec<Call>> {
     Ok(calls)
 }
 
-/// `name(arguments) = result <duration>`; `None` for signals and ends of threads.
+/// Parses `name(arguments) = result <duration>`. Returns `None` for signals and thread exits.
 fn call(text: &str, began: u64) -> Option<Call> {
     let (name, rest) = text.split_once('(')?;
     let (arguments, result) = rest.rsplit_once(") = ")?;
@@ -136,7 +133,7 @@ fn call(text: &str, began: u64) -> Option<Call> {
     })
 }
 
-/// Seconds with six decimals.
+/// Converts seconds with six decimal places to microseconds.
 fn micros(text: &str) -> Option<u64> {
     let (seconds, micros) = text.split_once('.')?;
     (micros.len() == 6).then(|| Some(seconds.parse::<u64>().ok()? * 1_000_000 + micros.parse::<u64>().ok()?))?

@@ -1,20 +1,19 @@
-//! Waiting for what must happen.
+//! Polls for a condition, with a timeout.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-/// Time that a test waits for an event that must come. It is long, because a busy machine is no failure; no test
-/// measures it.
+/// The timeout for an event that must happen. It is generous, because a busy machine is not a failure. No test asserts
+/// on it.
 pub const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Pause between two looks.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Looks until there is something to see.
+/// Polls `look` until it returns a value.
 ///
 /// # Errors
-/// When `look` fails, or saw nothing for `patience`; both name `what`.
+/// Fails if `look` fails or the timeout elapses. Both errors mention `what`.
 pub fn until<T>(what: &str, patience: Duration, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
     let deadline = Instant::now() + patience;
     loop {
@@ -28,10 +27,7 @@ pub fn until<T>(what: &str, patience: Duration, mut look: impl FnMut() -> Result
     }
 }
 
-/// [`until`] for a look that waits itself.
-///
-/// # Errors
-/// When `look` fails, or saw nothing for `patience`; both name `what`.
+/// Like [`until`], but polls an async closure.
 pub async fn until_async<T>(
     what: &str,
     patience: Duration,

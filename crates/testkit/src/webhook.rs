@@ -43,24 +43,16 @@ pub struct Webhook {
     server: JoinHandle<()>,
 }
 
-/// A request to the receiver.
 #[derive(Clone, Debug)]
 pub struct Received {
-    /// The time of arrival.
     pub at: Instant,
-    /// The path of the URL.
     pub path: String,
-    /// The request headers.
     pub headers: HeaderMap,
-    /// The request body.
     pub body: String,
 }
 
 impl Webhook {
     /// Starts a receiver with a new certificate authority.
-    ///
-    /// # Errors
-    /// Its files or its port cannot be created.
     pub async fn start() -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let (acceptor, ca) = tls()?;
@@ -73,10 +65,7 @@ impl Webhook {
         Ok(Self { directory, port, received, server })
     }
 
-    /// Starts a cluster that may send to this receiver.
-    ///
-    /// # Errors
-    /// The cluster does not become ready.
+    /// Starts a cluster that is allowed to send to this receiver.
     pub fn cluster(&self, nodes: usize) -> Result<Cluster> {
         let [ca, key] = ["ca.pem", "key"].map(|name| self.directory.path().join(name).display().to_string());
         let settings = [
@@ -88,12 +77,11 @@ impl Webhook {
         Cluster::start_with(nodes, &settings)
     }
 
-    /// Returns the URL of a path.
     pub fn url(&self, path: &str) -> String {
         format!("https://127.0.0.1:{}{path}", self.port)
     }
 
-    /// Returns the requests so far whose path starts with `prefix`, in order of arrival.
+    /// Returns the requests received so far whose path starts with `prefix`, in order of arrival.
     pub fn received(&self, prefix: &str) -> Vec<Received> {
         let all = self.received.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().filter(|request| request.path.starts_with(prefix)).cloned().collect()
@@ -106,7 +94,7 @@ impl Drop for Webhook {
     }
 }
 
-/// Returns an acceptor for 127.0.0.1, and the certificate of its authority in PEM.
+/// Returns a TLS acceptor for 127.0.0.1, and its CA certificate in PEM.
 fn tls() -> Result<(TlsAcceptor, String)> {
     let (mut ca, ca_key, key) = (CertificateParams::default(), KeyPair::generate()?, KeyPair::generate()?);
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -1,12 +1,12 @@
-//! Addresses that a node never calls on behalf of others.
+//! IP addresses that a node never connects to on behalf of a user (SSRF protection).
 //!
-//! Administrators and tenants say where their identity providers, functions and services are, and the call comes from a
-//! node. Each address that a host stands for is looked at before anything connects to it.
+//! Administrators and tenants configure the addresses of identity providers, functions and services, but the
+//! connections originate from a node. Every address that a host name resolves to is checked before connecting.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Addresses at which clouds tell a machine its credentials, beside those of the link: of AWS, Google Cloud, Azure,
-/// Alibaba Cloud and Oracle Cloud.
+/// The cloud instance metadata endpoints that are not link-local: those of AWS, Google Cloud, Azure, Alibaba Cloud and
+/// Oracle Cloud. They serve the machine's credentials.
 const METADATA: [IpAddr; 5] = [
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
@@ -14,10 +14,10 @@ const METADATA: [IpAddr; 5] = [
     IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
     IpAddr::V4(Ipv4Addr::new(192, 0, 0, 192)),
 ];
-/// The prefix of IPv6 addresses that stand for IPv4 ones (RFC 6052, 2.1).
+/// The well-known NAT64 prefix for IPv4-embedded addresses (RFC 6052, section 2.1).
 const NAT64: [u16; 6] = [0x64, 0xff9b, 0, 0, 0, 0];
 
-/// The address that packets arrive at in the end.
+/// Returns the effective destination, unwrapping NAT64 and IPv4-mapped addresses.
 pub fn plain(address: IpAddr) -> IpAddr {
     if let IpAddr::V6(v6) = address
         && let [prefix @ .., high, low] = v6.segments()
@@ -28,8 +28,8 @@ pub fn plain(address: IpAddr) -> IpAddr {
     address.to_canonical()
 }
 
-/// Returns whether an address is never to be called: it means something else on each link, or many machines, or none,
-/// or it tells secrets to every program on the machine.
+/// Returns true if a node must never connect to the address: it is link-local, broadcast, multicast, unspecified, in
+/// `0.0.0.0/8`, or a cloud metadata endpoint.
 pub fn is_of_nobody(address: IpAddr) -> bool {
     let address = plain(address);
     let is_special = match address {

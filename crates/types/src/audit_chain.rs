@@ -1,29 +1,28 @@
-//! Findings of the proof of an audit trail, chain by chain.
+//! Results of verifying an audit trail, per hash chain.
 
 use crate::{NodeId, Timestamp};
 
-/// Records of one node that follow each other.
+/// A run of consecutive audit records from one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrailChain {
-    /// Node that wrote the records.
     pub node: NodeId,
-    /// Number of the first record.
+    /// Sequence number of the first audit record.
     pub first: u64,
-    /// Number of the last record.
+    /// Sequence number of the last audit record.
     pub last: u64,
-    /// Anchors that the records agree with.
+    /// Number of anchors that the audit records match.
     pub anchors: u64,
-    /// The first fault; nothing after it was looked at.
+    /// The first failure. Verification of the chain stops there.
     pub fault: Option<TrailFault>,
 }
 
-/// The first fault of a chain.
+/// The first verification failure in a chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrailFault {
-    /// Number of the first record that may be wrong.
+    /// Sequence number of the first audit record that may be invalid.
     pub sequence: u64,
-    /// Time of the record before it.
+    /// Timestamp of the preceding audit record.
     pub after: Timestamp,
-    /// The fault, in words.
+    /// A human-readable description.
     pub what: String,
 }

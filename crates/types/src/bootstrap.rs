@@ -1,7 +1,7 @@
 //! Names that `conclave operator init` and the first node of a cluster must agree on.
 
-/// The file with the first authorities of a cluster, in the operator's directory and then in that of the first node.
+/// The file with a cluster's initial CAs. It moves from the operator directory to the first node's directory.
 pub const AUTHORITIES_FILE: &str = "bootstrap-authorities";
 
-/// The name that the file with the first authorities is sealed under.
+/// The name under which the file with the initial CAs is encrypted.
 pub const AUTHORITIES_NAME: &[u8] = b"authorities";

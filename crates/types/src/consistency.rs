@@ -1,33 +1,33 @@
-//! The consistency of a read: how old its data may be.
+//! Read consistency modes, which determine how stale a read may be.
 
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// The header, or metadata, by which a request asks for a [`Consistency`].
+/// The HTTP header or gRPC metadata key that selects a [`Consistency`].
 pub const CONSISTENCY_HEADER: &str = "x-conclave-consistency";
-/// The header of an answer of the AWS API: the log index of the state that it shows, or a later one.
+/// The AWS API response header with the log index of the state that was read, or a later index.
 pub const APPLIED_INDEX_HEADER: &str = "x-conclave-applied-index";
-/// The header, or metadata, of the answer to a stale read: how old its data may be, in milliseconds.
+/// The response header or metadata key with the maximum age of a stale read's data, in milliseconds.
 pub const AGE_HEADER: &str = "x-conclave-age-ms";
 
-/// The consistency that a read asks for. Identity, policies and keys are always current.
+/// The requested consistency of a read. Identities, policies and keys are always current.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// Nothing: it sees every write that was acknowledged before it began.
+    /// The read sees every write that was acknowledged before it started.
     #[default]
     Linearizable,
-    /// The quorum's word that the leader still leads, so that a leader with a wrong clock or after a pause may miss
-    /// writes.
+    /// The read relies on the leader's lease instead of a quorum check. It may miss writes if the leader's clock is
+    /// wrong or its process was paused.
     Lease,
-    /// Data that were written last.
+    /// The read may miss the most recent writes.
     Stale {
-        /// The greatest age of the data; the server's own limit if absent.
+        /// The maximum age of the data. Defaults to the server's limit.
         max_age: Option<Duration>,
     },
 }
 
-/// A text that names no [`Consistency`].
+/// The error for an invalid [`Consistency`] string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a consistency is one of [linearizable, lease, stale, stale; max-age=SECONDS]")]
 pub struct UnknownConsistency;
@@ -45,7 +45,7 @@ impl FromStr for Consistency {
     }
 }
 
-/// Reads `stale; max-age=SECONDS`.
+/// Parses `stale; max-age=SECONDS`.
 fn stale_for(text: &str) -> Option<Duration> {
     let (stale, parameter) = text.split_once(';')?;
     let seconds = parameter.trim_start().strip_prefix("max-age=")?;
@@ -55,7 +55,7 @@ fn stale_for(text: &str) -> Option<Duration> {
 }
 
 impl fmt::Display for Consistency {
-    /// Writes what [`Self::from_str`] reads; parts of a second do not count.
+    /// Writes the format that [`Self::from_str`] parses, truncating `max_age` to whole seconds.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Linearizable => f.write_str("linearizable"),

@@ -1,9 +1,10 @@
-//! Rows of CSV (RFC 4180) that a spreadsheet shows as they are.
+//! CSV (RFC 4180) encoding that is safe to open in a spreadsheet.
 
 /// The start of a file. Without it, Excel decodes the file with the system's code page instead of UTF-8.
 pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-/// A row with its line end. A cell that a spreadsheet would take for a formula gets an apostrophe in front.
+/// Encodes a row, including its line ending. A cell that a spreadsheet would evaluate as a formula is prefixed with an
+/// apostrophe.
 pub fn row<T: AsRef<str>>(cells: impl IntoIterator<Item = T>) -> String {
     cells.into_iter().map(|text| cell(text.as_ref())).collect::<Vec<_>>().join(",") + "\r\n"
 }

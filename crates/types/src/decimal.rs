@@ -1,36 +1,36 @@
-//! Numbers of metrics: decimals with twelve places.
+//! Fixed-point numbers with twelve decimal places, for metrics.
 //!
-//! Every node has to come to the same sums, in whatever order it adds. Whole numbers promise that, and floats do not.
+//! Every node must compute the same sums regardless of the order of addition. Integer addition is associative, and
+//! floating-point addition is not.
 
 use std::fmt;
 
-/// Places behind the point.
+/// Number of decimal places.
 const PLACES: usize = 12;
 const SCALE: i128 = 1_000_000_000_000;
-/// Digits before the point that a text may have. A million of the largest numbers still have a sum.
+/// Maximum number of integer digits when parsing. The sum of a million such values does not overflow.
 const DIGITS: usize = 20;
 
-/// A number with twelve decimal places.
+/// A fixed-point number with twelve decimal places.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Decimal(i128);
 
 impl Decimal {
-    /// Zero.
     pub const ZERO: Self = Self(0);
-    /// One.
     pub const ONE: Self = Self(SCALE);
 
-    /// The number of so many 10^-12.
+    /// Creates a number from units of 10^-12.
     pub const fn from_parts(parts: i128) -> Self {
         Self(parts)
     }
 
-    /// The number in 10^-12.
+    /// Returns the number in units of 10^-12.
     pub const fn parts(self) -> i128 {
         self.0
     }
 
-    /// Reads `-12.5`, and rounds at the twelfth place. `None` for other texts, and for numbers from 10^20 on.
+    /// Parses a number such as `-12.5`, rounding to twelve places. Returns `None` for any other syntax, or for a
+    /// magnitude of 10^20 or more.
     pub fn parse(text: &str) -> Option<Self> {
         let (sign, digits) = text.strip_prefix('-').map_or((1, text), |digits| (-1, digits));
         let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
@@ -44,13 +44,13 @@ impl Decimal {
         Some(Self(sign * (parts + i128::from(rounds_up))))
     }
 
-    /// The sum, or the largest number there is.
+    /// Adds two numbers, saturating on overflow.
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 
-    /// The product with a whole number, or the largest number there is.
+    /// Multiplies by an integer, saturating on overflow.
     #[must_use]
     pub fn times(self, factor: u64) -> Self {
         Self(self.0.saturating_mul(i128::from(factor)))

@@ -1,10 +1,10 @@
-//! Slips of the fingers, for messages that name what was meant.
+//! Edit distance, for "did you mean" suggestions.
 
-/// Counts the slips that make one text of another: a letter more, a letter less, another one, or two in the wrong
-/// order.
+/// Returns the edit distance between two strings, counting insertions, deletions, substitutions and transpositions of
+/// adjacent characters.
 pub fn slips(typed: &str, meant: &str) -> usize {
     let (typed, meant): (Vec<char>, Vec<char>) = (typed.chars().collect(), meant.chars().collect());
-    // Rows for the last two letters of what was typed, and for the next one; columns for the letters of what was meant.
+    // Rows correspond to `typed` and columns to `meant`. Only the two previous rows are kept.
     let (mut before, mut last): (Vec<usize>, Vec<usize>) = (Vec::new(), (0..=meant.len()).collect());
     for (row, letter) in typed.iter().enumerate() {
         let mut next = vec![row + 1];

@@ -1,65 +1,60 @@
-//! The one table of errors that callers see: AWS code, HTTP status, gRPC status.
+//! The table of API errors, with their AWS codes, HTTP statuses and gRPC statuses.
 
 use std::borrow::Cow;
 use std::fmt;
 
-/// The gRPC status of an error, by its number in the gRPC specification.
+/// A gRPC status code, numbered as in the gRPC specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum GrpcStatus {
-    /// The fate of the call is not known.
+    /// The outcome of the call is unknown.
     Unknown = 2,
-    /// The request is wrong whatever the state of the system.
+    /// The request is invalid regardless of the system's state.
     InvalidArgument = 3,
-    /// The thing that the request names does not exist.
     NotFound = 5,
-    /// The thing that the request would create exists.
     AlreadyExists = 6,
-    /// The caller is known and may not do this.
+    /// The caller is authenticated but not authorized.
     PermissionDenied = 7,
-    /// A quota or a rate is used up.
+    /// A quota or rate limit was exceeded.
     ResourceExhausted = 8,
-    /// The request is legal, but not in this state of the resource.
+    /// The request is not valid in the resource's current state.
     FailedPrecondition = 9,
-    /// No such method.
     Unimplemented = 12,
-    /// A fault of the server.
     Internal = 13,
-    /// The server cannot serve now; the caller may try again.
+    /// The server is temporarily unavailable, and the caller may retry.
     Unavailable = 14,
-    /// The caller is not known.
     Unauthenticated = 16,
 }
 
 macro_rules! error_codes {
     ($($(#[$doc:meta])* $variant:ident = $aws:literal, $http:literal, $modelled:literal, $grpc:ident;)+) => {
-        /// A code that AWS clients branch on, with its place in the three protocols.
+        /// An API error code, with its AWS name, HTTP status and gRPC status.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum ErrorCode {
             $($(#[$doc])* $variant,)+
         }
 
         impl ErrorCode {
-            /// Every code, for tests over the whole table and for decoding.
+            /// All codes, for decoding and exhaustive tests.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
-            /// The bare name that AWS writes into `__type`.
+            /// Returns the unqualified name that AWS uses in `__type`.
             pub const fn aws_name(self) -> &'static str {
                 match self { $(Self::$variant => $aws,)+ }
             }
 
-            /// The HTTP status on the AWS fronts.
+            /// Returns the HTTP status used by the AWS APIs.
             pub const fn http_status(self) -> u16 {
                 match self { $(Self::$variant => $http,)+ }
             }
 
-            /// Returns whether the model of Secrets Manager or CloudTrail has the error. Such errors spell `Message` with
-            /// a capital; those of KMS do not.
+            /// Returns true if the error is in the Secrets Manager or CloudTrail service model. Such errors capitalize
+            /// the `Message` field, and KMS errors do not.
             pub const fn is_modelled(self) -> bool {
                 match self { $(Self::$variant => $modelled,)+ }
             }
 
-            /// The status on the gRPC front.
+            /// Returns the status used by the gRPC API.
             pub const fn grpc_status(self) -> GrpcStatus {
                 match self { $(Self::$variant => GrpcStatus::$grpc,)+ }
             }
@@ -68,132 +63,132 @@ macro_rules! error_codes {
 }
 
 error_codes! {
-    /// Secret, version or stage missing.
+    /// The secret, version or staging label does not exist.
     ResourceNotFound = "ResourceNotFoundException", 400, true, NotFound;
-    /// The name is taken, or a token was used with other content.
+    /// The name is already in use, or an idempotency token was reused with different content.
     ResourceExists = "ResourceExistsException", 400, true, AlreadyExists;
-    /// A parameter that is wrong in itself.
+    /// A parameter value is invalid.
     InvalidParameter = "InvalidParameterException", 400, true, InvalidArgument;
-    /// A legal parameter in the wrong state of the resource.
+    /// The request is not valid in the resource's current state.
     InvalidRequest = "InvalidRequestException", 400, true, FailedPrecondition;
-    /// A quota of versions, labels, secrets or tags.
+    /// A quota on versions, labels, secrets or tags was exceeded.
     LimitExceeded = "LimitExceededException", 400, true, ResourceExhausted;
-    /// A policy that is not JSON or not of the grammar.
+    /// The policy is not valid JSON or violates the policy grammar.
     MalformedPolicyDocument = "MalformedPolicyDocumentException", 400, true, InvalidArgument;
-    /// A policy that grants to everybody.
+    /// The policy grants public access.
     PublicPolicy = "PublicPolicyException", 400, true, InvalidArgument;
-    /// A prerequisite of Create or Update is missing.
+    /// A precondition of a create or update request was not met.
     PreconditionNotMet = "PreconditionNotMetException", 400, true, FailedPrecondition;
-    /// The key cannot encrypt.
+    /// The key cannot be used to encrypt the secret.
     EncryptionFailure = "EncryptionFailure", 400, true, FailedPrecondition;
-    /// The key cannot decrypt.
+    /// The key cannot be used to decrypt the secret.
     DecryptionFailure = "DecryptionFailure", 400, true, FailedPrecondition;
-    /// A NextToken that was not made for this request.
+    /// The NextToken was not issued for this request.
     InvalidNextToken = "InvalidNextTokenException", 400, true, InvalidArgument;
-    /// A fault of the server.
+    /// An internal server error occurred.
     InternalService = "InternalServiceError", 500, true, Internal;
-    /// The fate of a write is not known: it may or may not be applied. SDKs retry it with the same token.
+    /// A write may or may not have been applied. SDKs retry it with the same token.
     OutcomeUnknown = "InternalServiceError", 500, true, Unknown;
-    /// No quorum, no leader, or sealed: nothing was done.
+    /// There is no quorum or no leader, or the node is sealed. Nothing was changed.
     ServiceUnavailable = "ServiceUnavailable", 503, false, Unavailable;
-    /// A member outside the constraints of its shape.
+    /// A field violates the constraints of the API model.
     Validation = "ValidationException", 400, false, InvalidArgument;
-    /// The caller is known and may not do this.
+    /// The caller is authenticated but not authorized.
     AccessDenied = "AccessDeniedException", 400, false, PermissionDenied;
-    /// The caller's rate is used up.
+    /// The caller exceeded its rate limit.
     Throttling = "ThrottlingException", 400, false, ResourceExhausted;
-    /// Unknown or inactive access key.
+    /// The access key is unknown or inactive.
     UnrecognizedClient = "UnrecognizedClientException", 400, false, Unauthenticated;
-    /// The signature does not fit the request, or its date is off.
+    /// The signature does not match the request, or its date is out of range.
     InvalidSignature = "InvalidSignatureException", 400, false, Unauthenticated;
-    /// No Authorization header.
+    /// The Authorization header is missing.
     MissingAuthenticationToken = "MissingAuthenticationTokenException", 400, false, Unauthenticated;
-    /// An Authorization header that cannot be read.
+    /// The Authorization header is malformed.
     IncompleteSignature = "IncompleteSignatureException", 400, false, Unauthenticated;
-    /// A session that is over.
+    /// The session has expired or was revoked.
     ExpiredToken = "ExpiredTokenException", 400, false, Unauthenticated;
-    /// No such operation.
+    /// The operation does not exist.
     UnknownOperation = "UnknownOperationException", 400, false, Unimplemented;
-    /// A body that is not JSON or has a member of another type.
+    /// The body is not valid JSON, or a field has the wrong type.
     Serialization = "SerializationException", 400, false, InvalidArgument;
-    /// A body over the limit.
+    /// The body exceeds the size limit.
     RequestTooLarge = "RequestEntityTooLargeException", 413, false, ResourceExhausted;
-    /// A body that did not come in time.
+    /// The body was not received in time.
     RequestTimeout = "RequestTimeoutException", 408, false, Unavailable;
-    /// Key, alias or grant missing.
+    /// The key, alias or grant does not exist.
     NotFound = "NotFoundException", 400, false, NotFound;
     /// The key is disabled.
     Disabled = "DisabledException", 400, false, FailedPrecondition;
-    /// The key is pending deletion, or is not.
+    /// The key's state does not allow the operation: it is pending deletion, or the operation requires that it is.
     KmsInvalidState = "KMSInvalidStateException", 400, false, FailedPrecondition;
-    /// A ciphertext that does not open: it is never said why.
+    /// The ciphertext cannot be decrypted. The reason is never disclosed.
     InvalidCiphertext = "InvalidCiphertextException", 400, false, InvalidArgument;
-    /// A ciphertext of another key than the one that was named.
+    /// The ciphertext was encrypted under a different key than the one specified.
     IncorrectKey = "IncorrectKeyException", 400, false, InvalidArgument;
-    /// A name that no alias has.
+    /// The alias name is invalid.
     InvalidAliasName = "InvalidAliasNameException", 400, false, InvalidArgument;
-    /// The alias is taken.
+    /// The alias already exists.
     AlreadyExists = "AlreadyExistsException", 400, false, AlreadyExists;
-    /// A text that is not the ARN of a key or of a principal.
+    /// The key or principal ARN is invalid.
     InvalidArn = "InvalidArnException", 400, false, InvalidArgument;
-    /// A Marker that was not made for this request.
+    /// The Marker was not issued for this request.
     InvalidMarker = "InvalidMarkerException", 400, false, InvalidArgument;
-    /// Tags that a key cannot have.
+    /// The tags are not valid for the key.
     Tag = "TagException", 400, false, InvalidArgument;
-    /// The requested change is under way already.
+    /// The requested change is already in progress.
     Conflict = "ConflictException", 400, false, FailedPrecondition;
-    /// An operation of the service's model that is not served.
+    /// The operation is in the AWS service model but is not supported.
     UnsupportedOperation = "UnsupportedOperationException", 400, false, InvalidArgument;
-    /// A GrantToken that was not made here.
+    /// The GrantToken was not issued by this cluster.
     InvalidGrantToken = "InvalidGrantTokenException", 400, false, InvalidArgument;
-    /// A GrantId of no grant of the key.
+    /// The key has no grant with this GrantId.
     InvalidGrantId = "InvalidGrantIdException", 400, false, InvalidArgument;
-    /// A dry run that would have worked.
+    /// The dry run would have succeeded.
     DryRunOperation = "DryRunOperationException", 400, false, FailedPrecondition;
-    /// The key's material cannot be opened now.
+    /// The key material is temporarily unavailable.
     KeyUnavailable = "KeyUnavailableException", 500, false, Unavailable;
-    /// The key has no such algorithm.
+    /// The key does not support the requested algorithm.
     InvalidKeyUsage = "InvalidKeyUsageException", 400, false, InvalidArgument;
-    /// User, group, role, policy, version, attachment or access key missing.
+    /// The user, group, role, policy, version, attachment or access key does not exist.
     NoSuchEntity = "NoSuchEntity", 404, false, NotFound;
-    /// The name is taken in the account, in whatever case.
+    /// The name is already in use in the account, ignoring case.
     EntityAlreadyExists = "EntityAlreadyExists", 409, false, AlreadyExists;
-    /// The thing to be deleted still has something, or is in use.
+    /// The resource cannot be deleted, because it has dependent resources or is in use.
     DeleteConflict = "DeleteConflict", 409, false, FailedPrecondition;
-    /// A legal parameter of IAM that does not fit what it names.
+    /// An IAM parameter is well formed but not valid for the resource that it refers to.
     InvalidInput = "InvalidInput", 400, false, InvalidArgument;
-    /// Policies and tags of a session that are too much for its token.
+    /// The session's policies and tags do not fit in its token.
     PackedPolicyTooLarge = "PackedPolicyTooLarge", 400, false, InvalidArgument;
-    /// A token of an identity provider that is none, or is not for us.
+    /// The web identity token is invalid or intended for another audience.
     InvalidIdentityToken = "InvalidIdentityToken", 400, false, Unauthenticated;
-    /// A token of an identity provider that is over; STS calls it `ExpiredTokenException`.
+    /// The web identity token has expired. STS reports this as `ExpiredTokenException`.
     ExpiredIdentityToken = "ExpiredIdentityToken", 400, false, Unauthenticated;
-    /// A token of an identity provider that says something which cannot be yet.
+    /// The web identity token has a claim that is not yet valid.
     IdentityProviderRejectedClaim = "IDPRejectedClaim", 403, false, Unauthenticated;
-    /// The keys of an identity provider cannot be had.
+    /// The identity provider's keys cannot be fetched.
     IdentityProviderUnreachable = "IDPCommunicationError", 400, false, Unavailable;
-    /// Codes that an MFA device has not shown, or not one after the other.
+    /// The MFA codes are wrong or not consecutive.
     InvalidAuthenticationCode = "InvalidAuthenticationCode", 403, false, PermissionDenied;
-    /// More than one attribute in a lookup of events, or one that there is not.
+    /// An event lookup has an unknown attribute, or more than one.
     InvalidLookupAttributes = "InvalidLookupAttributesException", 400, true, InvalidArgument;
-    /// A page of events that is too large or empty.
+    /// The requested page size for events is out of range.
     InvalidMaxResults = "InvalidMaxResultsException", 400, true, InvalidArgument;
-    /// A range of time that ends before it begins.
+    /// The time range ends before it starts.
     InvalidTimeRange = "InvalidTimeRangeException", 400, true, InvalidArgument;
-    /// A category of events that there is not.
+    /// The event category is unknown.
     InvalidEventCategory = "InvalidEventCategoryException", 400, true, InvalidArgument;
-    /// A trail that there is not.
+    /// The trail does not exist.
     TrailNotFound = "TrailNotFoundException", 400, true, NotFound;
-    /// A member that a request of CloudWatch needs.
+    /// A CloudWatch request is missing a required parameter.
     MissingParameter = "MissingRequiredParameterException", 400, false, InvalidArgument;
-    /// Members of a request of CloudWatch that exclude each other.
+    /// A CloudWatch request has mutually exclusive parameters.
     InvalidParameterCombination = "InvalidParameterCombinationException", 400, false, InvalidArgument;
-    /// A password that is too short or too long.
+    /// The password is too short or too long.
     PasswordPolicyViolation = "PasswordPolicyViolation", 400, true, InvalidArgument;
 }
 
 impl ErrorCode {
-    /// The text that a message says when there is nothing to add.
+    /// Returns the message that is used when there is no more specific one.
     pub const fn default_message(self) -> &'static str {
         match self {
             Self::OutcomeUnknown => {
@@ -212,7 +207,7 @@ impl ErrorCode {
         }
     }
 
-    /// The code's stable number in stored records; numbers are never used again.
+    /// Returns the code's stable number in stored records. Numbers are never reused.
     pub fn number(self) -> u32 {
         let position = Self::ALL.iter().position(|code| *code == self);
         position.and_then(|p| u32::try_from(p + 1).ok()).unwrap_or(0)
@@ -225,28 +220,25 @@ impl ErrorCode {
     }
 }
 
-/// A refusal as the caller sees it: the code and the reason. It never holds a value or a token.
+/// An error as it is returned to the caller. It never contains a secret value or a token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {message}", code.aws_name())]
 pub struct ApiError {
-    /// The code, which programs branch on.
     pub code: ErrorCode,
-    /// The text, for people.
     pub message: Cow<'static, str>,
 }
 
 impl ApiError {
-    /// Makes an error with a message of its own.
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
         Self { code, message: message.into() }
     }
 
-    /// AWS's form for one constraint that failed: `1 validation error detected: ...`.
+    /// Creates a validation error in AWS's format: `1 validation error detected: ...`.
     pub fn validation(what: impl fmt::Display) -> Self {
         Self::new(ErrorCode::Validation, format!("1 validation error detected: {what}"))
     }
 
-    /// The answer for a secret that does not exist, the same everywhere.
+    /// Returns the standard error for a missing secret.
     pub fn secret_not_found() -> Self {
         ErrorCode::ResourceNotFound.into()
     }

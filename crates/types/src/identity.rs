@@ -1,31 +1,26 @@
-//! Names of IAM: unique ids, and the names of users, groups, roles, policies and sessions.
+//! IAM identifiers: unique IDs, paths, and the names of users, groups, roles, policies and sessions.
 
 use std::fmt;
 use std::sync::Arc;
 
 use crate::NameError;
 
-/// Letters and digits of a unique id, after the four that name its kind.
+/// Number of random characters in a unique ID, after its four-letter prefix.
 const DRAWN_CHARS: usize = 17;
 
-/// The kind of thing that a unique id belongs to.
+/// The type of entity that a unique ID identifies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IdentityKind {
-    /// A user: `AIDA`.
     User,
-    /// A role: `AROA`.
     Role,
-    /// A group: `AGPA`.
     Group,
-    /// A managed policy: `ANPA`.
     Policy,
 }
 
 impl IdentityKind {
-    /// All of them.
     pub const ALL: [Self; 4] = [Self::User, Self::Role, Self::Group, Self::Policy];
 
-    /// The four letters that an id of the kind begins with.
+    /// Returns the four-letter prefix of this kind's IDs.
     pub const fn prefix(self) -> &'static str {
         match self {
             Self::User => "AIDA",
@@ -36,14 +31,15 @@ impl IdentityKind {
     }
 }
 
-/// The id of a user, a role, a group or a managed policy: given once, and never to a namesake.
+/// The unique ID of a user, role, group or managed policy. It is never reused, even for a new entity with the same
+/// name.
 ///
-/// It has AWS's form: four letters for the kind, and 17 upper-case letters or digits.
+/// The format is AWS's: a four-letter prefix for the kind, followed by 17 uppercase letters or digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UniqueId([u8; 4 + DRAWN_CHARS]);
 
 impl UniqueId {
-    /// Makes an id of that kind from bytes that the caller has drawn. Five bits of each count.
+    /// Creates an ID from caller-supplied random bytes, using five bits of each.
     pub fn new(kind: IdentityKind, drawn: [u8; DRAWN_CHARS]) -> Self {
         const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
         let digits = drawn.into_iter().map(|byte| BASE32[usize::from(byte % 32)]);
@@ -52,7 +48,7 @@ impl UniqueId {
         Self(text)
     }
 
-    /// Parses an id; `None` when it has not the form.
+    /// Parses an ID, or returns `None` if it is malformed.
     pub fn parse(text: &str) -> Option<Self> {
         let id = Self(text.as_bytes().try_into().ok()?);
         let is_known = IdentityKind::ALL.iter().any(|kind| text.starts_with(kind.prefix()));
@@ -60,14 +56,12 @@ impl UniqueId {
         (is_known && fits).then_some(id)
     }
 
-    /// The kind of thing that the id belongs to.
     pub fn kind(&self) -> IdentityKind {
         let is_of = |kind: &IdentityKind| self.0.starts_with(kind.prefix().as_bytes());
-        // Every id was made with one of the four.
+        // Every ID has one of the four prefixes.
         IdentityKind::ALL.into_iter().find(is_of).unwrap_or(IdentityKind::Policy)
     }
 
-    /// The text.
     pub fn as_str(&self) -> &str {
         // The bytes are ASCII.
         str::from_utf8(&self.0).unwrap_or_default()
@@ -92,7 +86,7 @@ impl fmt::Debug for UniqueId {
     }
 }
 
-/// Returns whether all characters may stand in IAM's names: letters, digits and any of `_+=,.@-`.
+/// Returns true if the text contains only characters allowed in IAM names: letters, digits and `_+=,.@-`.
 fn is_of_names(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_+=,.@-".contains(&byte))
 }
@@ -101,27 +95,22 @@ macro_rules! identity_name {
     ($(#[$doc:meta])* $name:ident, $chars:expr) => {
         $(#[$doc])*
         ///
-        /// Two names are the same if they are equal, but may not both be there if only the case of their letters
-        /// differs.
+        /// Comparison is case-sensitive, but two names that differ only in case may not coexist.
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// Parses the text by the rule of the type.
-            ///
-            /// # Errors
-            /// The rule that the text breaks.
+            /// Parses a name, checking its length and characters.
             pub fn parse(text: &str) -> Result<Self, NameError> {
                 let fits = $chars.contains(&text.len()) && is_of_names(text);
                 if fits { Ok(Self(text.into())) } else { Err(NameError::$name) }
             }
 
-            /// The text.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
 
-            /// The text in lower case: what no other of the account may have in common with it.
+            /// Returns the name in lowercase, the form that must be unique within an account.
             pub fn folded(&self) -> Arc<str> {
                 if self.0.bytes().any(|byte| byte.is_ascii_uppercase()) {
                     self.0.to_ascii_lowercase().into()
@@ -137,7 +126,7 @@ macro_rules! identity_name {
             }
         }
 
-        // Names are customer data: a log line shows that there was one, not which.
+        // Names are customer data, so logs show only their length.
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(f, concat!(stringify!($name), "({} chars)"), self.0.len())
@@ -147,52 +136,47 @@ macro_rules! identity_name {
 }
 
 identity_name!(
-    /// A user's name: 1 to 64 letters, digits and any of `_+=,.@-`.
+    /// A user name: 1 to 64 letters, digits or characters from `_+=,.@-`.
     UserName,
     (1..=64)
 );
 identity_name!(
-    /// A role's name: 1 to 64 letters, digits and any of `_+=,.@-`.
+    /// A role name: 1 to 64 letters, digits or characters from `_+=,.@-`.
     RoleName,
     (1..=64)
 );
 identity_name!(
-    /// A group's name: 1 to 128 letters, digits and any of `_+=,.@-`.
+    /// A group name: 1 to 128 letters, digits or characters from `_+=,.@-`.
     GroupName,
     (1..=128)
 );
 identity_name!(
-    /// A policy's name, managed or inline: 1 to 128 letters, digits and any of `_+=,.@-`.
+    /// A managed or inline policy name: 1 to 128 letters, digits or characters from `_+=,.@-`.
     PolicyName,
     (1..=128)
 );
 identity_name!(
-    /// The name of a session of a role: 2 to 64 letters, digits and any of `_+=,.@-`.
+    /// A role session name: 2 to 64 letters, digits or characters from `_+=,.@-`.
     SessionName,
     (2..=64)
 );
 
-/// The path of an identity: `/`, or visible ASCII characters between two slashes, at most 512 altogether.
+/// An IAM path: `/`, or visible ASCII characters that start and end with a slash, up to 512 in total.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IamPath(Arc<str>);
 
 impl IamPath {
-    /// Parses a path.
-    ///
-    /// # Errors
-    /// [`NameError::IamPath`] for one that breaks the rule.
     pub fn parse(text: &str) -> Result<Self, NameError> {
         let between = text == "/" || (text.len() >= 3 && text.starts_with('/') && text.ends_with('/'));
         let fits = between && text.len() <= 512 && text.bytes().all(|byte| byte.is_ascii_graphic());
         if fits { Ok(Self(text.into())) } else { Err(NameError::IamPath) }
     }
 
-    /// The path of what is given none: `/`.
+    /// Returns the default path, `/`.
     pub fn root() -> Self {
         Self("/".into())
     }
 
-    /// The text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

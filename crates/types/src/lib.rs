@@ -1,8 +1,8 @@
-//! The words that every other crate speaks: ids, ARNs, timestamps, error codes, limits and the two
-//! wrappers that keep plaintext out of logs.
+//! Basic types shared by all other crates: IDs, ARNs, timestamps, error codes, limits, and the two wrappers that keep
+//! plaintext out of logs.
 //!
-//! Everything here is a value that was parsed once and cannot be wrong afterwards. There is no I/O, no
-//! clock and no randomness: callers bring those.
+//! Values are validated once, when they are parsed, and cannot be invalid afterwards. This crate performs no I/O and
+//! uses no clock or randomness; callers supply those.
 
 pub mod address;
 pub mod audit_chain;

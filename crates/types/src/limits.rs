@@ -1,567 +1,525 @@
-//! Every bound in one place. Each is a count, a number of bytes, or a [`Duration`].
+//! Limits, timeouts and defaults. Each is a count, a size in bytes or a [`Duration`].
+//!
+//! A constant is an upper bound unless its name or comment says otherwise. `_CHARS` counts Unicode characters.
 
 use std::time::Duration;
 
-/// Bytes of a secret's value, in UTF-8 or after base64 decoding. Source: AWS, quotas of Secrets Manager.
+/// Measured in UTF-8, or after base64 decoding. Source: AWS Secrets Manager quotas.
 pub const SECRET_VALUE_BYTES: usize = 65_536;
-/// Characters of a secret's name. Source: AWS API reference, and botocore's model, as of all that follows up to
-/// NextToken unless another is named. Characters are Unicode's.
+/// Source of this and the following limits, up to the NextToken length, unless noted otherwise: the AWS API reference
+/// and the botocore model.
 pub const SECRET_NAME_CHARS: usize = 512;
-/// Characters of a `SecretId` in a request: a name or an ARN.
+/// Length of a `SecretId` parameter, which is a name or an ARN.
 pub const SECRET_ID_CHARS: usize = 2_048;
-/// Characters of a secret's description.
+/// Length of a secret's description.
 pub const DESCRIPTION_CHARS: usize = 2_048;
-/// Characters of a `KmsKeyId` in a request.
 pub const KMS_KEY_ID_CHARS: usize = 2_048;
-/// Fewest and most characters of a ClientRequestToken, which becomes the VersionId.
+/// Allowed length of a ClientRequestToken, which becomes the VersionId.
 pub const CLIENT_REQUEST_TOKEN_CHARS: std::ops::RangeInclusive<usize> = 32..=64;
-/// Characters of one staging label.
 pub const STAGING_LABEL_CHARS: usize = 256;
-/// Staging labels in one request.
 pub const STAGING_LABELS_PER_REQUEST: usize = 20;
-/// Default of the quota of staging labels on all the versions of one secret. Source: AWS, quotas of Secrets Manager.
+/// Default quota, across all versions of a secret. Source: AWS Secrets Manager quotas.
 pub const STAGING_LABELS_PER_SECRET: usize = 20;
-/// Default of the quota of secrets in a region. Source: AWS, quotas of Secrets Manager.
+/// Default quota. Source: AWS Secrets Manager quotas.
 pub const SECRETS_PER_REGION: usize = 500_000;
-/// Default of the quota of versions of one secret, labelled or not. Source: AWS, quotas of Secrets Manager ("about
-/// 100").
+/// Default quota, including unlabeled versions. Source: AWS Secrets Manager quotas ("about 100").
 pub const VERSIONS_PER_SECRET: usize = 100;
-/// A version up to this age is never removed, even if it has no label. Source: AWS user guide, versions of a secret.
+/// A version up to this age is never removed, even if it is unlabeled. Source: AWS user guide, secret versions.
 pub const YOUNG_VERSION_AGE: Duration = Duration::from_secs(24 * 60 * 60);
-/// Characters of a tag's key.
 pub const TAG_KEY_CHARS: usize = 128;
-/// Characters of a tag's value.
 pub const TAG_VALUE_CHARS: usize = 256;
-/// Tags in one request, and so the most that a quota of tags can be. It is ours: AWS tells no number.
+/// Also the highest possible tag quota. Specific to Conclave: AWS documents no limit.
 pub const TAGS_PER_REQUEST: usize = 200;
-/// Default of the quota of tags of one secret. Source: AWS API reference, TagResource.
+/// Default quota. Source: AWS API reference, TagResource.
 pub const TAGS_PER_SECRET: usize = 50;
-/// Keys that one UntagResource names.
+/// Tag keys in one UntagResource request.
 pub const TAG_KEYS_PER_REQUEST: usize = 200;
-/// Characters of a password that GetRandomPassword makes.
+/// Allowed password length for GetRandomPassword.
 pub const PASSWORD_CHARS: std::ops::RangeInclusive<i64> = 1..=4_096;
-/// Characters of a password that is asked for without a length.
 pub const DEFAULT_PASSWORD_CHARS: i64 = 32;
-/// Characters that a password is asked not to have.
+/// Length of the `ExcludeCharacters` parameter of GetRandomPassword.
 pub const EXCLUDED_CHARS: usize = 4_096;
-/// Characters of a resource policy. Source: AWS, quotas of Secrets Manager.
+/// Source: AWS Secrets Manager quotas.
 pub const RESOURCE_POLICY_CHARS: usize = 20_480;
-/// Characters of a resource policy's name.
+/// Length of a resource policy's name.
 pub const POLICY_NAME_CHARS: usize = 64;
-/// Characters of a `RotationLambdaARN`.
 pub const ROTATION_LAMBDA_ARN_CHARS: usize = 2_048;
-/// Days between rotations.
+/// Allowed number of days between secret rotations.
 pub const AUTOMATICALLY_AFTER_DAYS: std::ops::RangeInclusive<i64> = 1..=1_000;
-/// Characters of a rotation window's `Duration`.
+/// Allowed length of a rotation window's `Duration` string.
 pub const ROTATION_DURATION_CHARS: std::ops::RangeInclusive<usize> = 2..=3;
-/// Characters of a `ScheduleExpression`.
 pub const SCHEDULE_EXPRESSION_CHARS: usize = 256;
-/// Characters of an `ExternalSecretRotationRoleArn`.
+/// Allowed length of an `ExternalSecretRotationRoleArn`.
 pub const ROLE_ARN_CHARS: std::ops::RangeInclusive<usize> = 20..=2_048;
-/// Characters of a key of `ExternalSecretRotationMetadata`.
+/// Length of a key in `ExternalSecretRotationMetadata`.
 pub const EXTERNAL_ROTATION_KEY_CHARS: usize = 256;
-/// Characters of a value of `ExternalSecretRotationMetadata`.
+/// Length of a value in `ExternalSecretRotationMetadata`.
 pub const EXTERNAL_ROTATION_VALUE_CHARS: usize = 2_048;
-/// Days of a recovery window, inclusive. Source: AWS API reference, DeleteSecret.
+/// Source: AWS API reference, DeleteSecret.
 pub const RECOVERY_WINDOW_DAYS: std::ops::RangeInclusive<i64> = 7..=30;
-/// The recovery window of a DeleteSecret that names none. Source: AWS API reference, DeleteSecret.
+/// Source: AWS API reference, DeleteSecret.
 pub const DEFAULT_RECOVERY_WINDOW_DAYS: u32 = 30;
-/// Entries of one page of a listing.
+/// Entries per page of a listing.
 pub const PAGE_ENTRIES: usize = 100;
-/// Bytes of the entries of one page, which ends early for it. Most clients of gRPC take 4 MiB.
+/// A page is cut short when its entries reach this size. Most gRPC clients accept messages of up to 4 MiB.
 pub const PAGE_BYTES: usize = 3 << 20;
-/// Secrets that one BatchGetSecretValue reads. Source: AWS API reference.
+/// Secrets per BatchGetSecretValue request. Source: AWS API reference.
 pub const BATCH_SECRETS: usize = 20;
-/// Secrets that one ListSecrets call looks at before it answers with a short page and a NextToken. It is ours: AWS
-/// tells no number, and a page may be short there too.
+/// Secrets that one ListSecrets call scans before it returns a short page with a NextToken. Specific to Conclave: AWS
+/// documents no limit, but may also return short pages.
 pub const LIST_SCAN_ENTRIES: usize = 10_000;
-/// Secrets in the orders by date that a node keeps for listings.
+/// Total number of secrets in the date-sorted indexes that a node caches for listings.
 pub const DATE_ORDER_ENTRIES: usize = 1_000_000;
-/// Time for which such an order is kept after a listing has used it.
+/// How long a date-sorted index is cached after its last use.
 pub const DATE_ORDER_AGE: Duration = Duration::from_secs(30);
-/// Filters of one request.
+/// Filters per request.
 pub const FILTERS: usize = 10;
-/// Values of one filter.
+/// Values per filter.
 pub const FILTER_VALUES: usize = 10;
-/// Characters of one filter value.
 pub const FILTER_VALUE_CHARS: usize = 512;
-/// Characters of a NextToken.
 pub const NEXT_TOKEN_CHARS: usize = 4_096;
 
-/// Shares and passphrases in one request: as many shares as a key can have, and some more.
+/// Unseal shares and passphrases per request: the maximum number of shares, plus a margin.
 pub const CREDENTIALS_PER_REQUEST: usize = 300;
 
-/// Characters of an alias of a key, `alias/` included. Source: AWS KMS API reference.
+/// Includes the `alias/` prefix. Source: AWS KMS API reference.
 pub const ALIAS_NAME_CHARS: usize = 256;
-/// Characters of a key's description. Source: AWS KMS API reference, as of all that follows up to the tags of a key.
+/// Source of this and the following KMS limits, up to the tags per key: the AWS KMS API reference.
 pub const KEY_DESCRIPTION_CHARS: usize = 8_192;
-/// Characters of a key's policy in a request; those that are kept have at most [`KEY_POLICY_BYTES`].
+/// Length of a key policy in a request. Stored policies are limited to [`KEY_POLICY_BYTES`].
 pub const KEY_POLICY_CHARS: usize = 131_072;
-/// Characters of the name of a key's policy.
 pub const KEY_POLICY_NAME_CHARS: usize = 128;
-/// Entries of one page of a listing of keys, aliases or grants.
+/// Allowed page size when listing keys, aliases or grants.
 pub const KEY_PAGE_ENTRIES: std::ops::RangeInclusive<i64> = 1..=1_000;
-/// Entries of such a page where the request does not say.
+/// Default page size when listing keys.
 pub const DEFAULT_KEY_PAGE_ENTRIES: usize = 100;
-/// The same of aliases and grants.
+/// Default page size when listing aliases or grants.
 pub const DEFAULT_ALIAS_PAGE_ENTRIES: usize = 50;
-/// Characters of a Marker.
 pub const MARKER_CHARS: usize = 1_024;
-/// Days that a key waits for its deletion.
+/// Allowed waiting period before a key is deleted.
 pub const KEY_DELETION_WINDOW_DAYS: std::ops::RangeInclusive<i64> = 7..=30;
-/// Days that a key waits where the request does not say.
 pub const DEFAULT_KEY_DELETION_DAYS: u32 = 30;
-/// Days between two automatic rotations of a key.
+/// Allowed period of automatic key rotation.
 pub const KEY_ROTATION_PERIOD_DAYS: std::ops::RangeInclusive<i64> = 90..=2_560;
-/// Days between two automatic rotations where the request does not say.
 pub const DEFAULT_KEY_ROTATION_DAYS: u32 = 365;
-/// Bytes that Encrypt takes.
+/// Size of the plaintext that Encrypt accepts.
 pub const ENCRYPTED_PLAINTEXT_BYTES: usize = 4_096;
-/// Bytes of a CiphertextBlob.
 pub const CIPHERTEXT_BLOB_BYTES: usize = 6_144;
-/// Bytes of a data key, and of what GenerateRandom gives.
+/// Allowed size of a data key and of the output of GenerateRandom.
 pub const GENERATED_BYTES: std::ops::RangeInclusive<i64> = 1..=1_024;
-/// Grant tokens of one request.
 pub const GRANT_TOKENS_PER_REQUEST: usize = 10;
-/// Characters of a grant token.
 pub const GRANT_TOKEN_CHARS: usize = 8_192;
-/// Characters of a grant's name.
 pub const GRANT_NAME_CHARS: usize = 256;
-/// Characters of a grant's id in a request.
 pub const GRANT_ID_CHARS: usize = 128;
-/// Characters of a principal of a grant.
 pub const GRANT_PRINCIPAL_CHARS: usize = 256;
-/// Pairs of an encryption context in one constraint of a grant. Source: AWS KMS Developer Guide, "Creating grants".
+/// Encryption context pairs per grant constraint. Source: AWS KMS Developer Guide, "Creating grants".
 pub const GRANT_CONSTRAINT_PAIRS: usize = 8;
-/// Characters of each key and value of such a constraint, from the same source.
+/// Length of each key and value in a grant constraint. Source: AWS KMS Developer Guide, "Creating grants".
 pub const GRANT_CONSTRAINT_CHARS: usize = 384;
-/// Characters of a service principal of a grant.
+/// Length of a service principal in a grant.
 pub const SERVICE_PRINCIPAL_CHARS: usize = 128;
-/// Characters of a CustomKeyStoreId.
 pub const CUSTOM_KEY_STORE_ID_CHARS: usize = 64;
-/// Characters of an XksKeyId.
 pub const XKS_KEY_ID_CHARS: usize = 128;
-/// Bytes of an enclave's attestation document.
+/// Allowed size of an enclave attestation document.
 pub const ATTESTATION_DOCUMENT_BYTES: std::ops::RangeInclusive<usize> = 1..=262_144;
-/// Bytes of a key's policy; its quota can be lower. Source: AWS KMS API reference.
+/// The configured quota may be lower. Source: AWS KMS API reference.
 pub const KEY_POLICY_BYTES: usize = 32_768;
-/// Default of the quota of tags of one key (AWS: 50).
+/// Default quota (AWS: 50).
 pub const TAGS_PER_KEY: usize = 50;
-/// Default of the quota of aliases of one key (AWS: 50).
+/// Default quota (AWS: 50).
 pub const ALIASES_PER_KEY: usize = 50;
-/// Default of the quota of grants of one key (AWS: 50,000).
+/// Default quota (AWS: 50,000).
 pub const GRANTS_PER_KEY: usize = 50_000;
-/// Ended grants that a key remembers, so that the end of a grant voids only the decisions for its own grantee.
+/// Revoked or retired grants that a key tracks, so that removing a grant invalidates only the authorization decisions
+/// for its own grantee.
 pub const ENDED_GRANTS_PER_KEY: usize = 16;
-/// Default of the quota of keys of an account in a region (AWS: 100,000).
+/// Default quota per account (AWS: 100,000).
 pub const KEYS_PER_REGION: usize = 100_000;
-/// Default of the quota of rotations on demand of one key (AWS: 25).
+/// Default quota per key (AWS: 25).
 pub const ON_DEMAND_ROTATIONS: usize = 25;
-/// Materials of one key: enough for a rotation each 90 days for 250 years.
+/// Key material versions per key: enough for a rotation every 90 days for 250 years.
 pub const MATERIALS_PER_KEY: usize = 1_024;
-/// Destroyed keys that are remembered.
+/// Destroyed keys of which the state keeps a record.
 pub const DESTROYED_KEYS: usize = 10_000;
-/// Keys that one command destroys.
 pub const KEYS_PURGED_PER_COMMAND: usize = 64;
-/// Grants of destroyed keys that one command ends; the rest end with later commands.
+/// Grants of destroyed keys that one command removes. Later commands remove the rest.
 pub const GRANTS_PURGED_PER_COMMAND: usize = 4_096;
-/// Versions that one step of a rewrap wraps anew.
+/// Secret versions that one command rewraps.
 pub const REWRAPS_PER_COMMAND: usize = 256;
-/// Keys of the state that one command seals again under a newer barrier term.
+/// Keys in the state that one command re-encrypts under a newer barrier key term.
 pub const RESEALS_PER_COMMAND: usize = 256;
-/// Bytes of a keyring that travels through the log.
+/// Size of a keyring that is replicated through the Raft log.
 pub const KEYRING_BYTES: usize = 128 << 10;
 
-/// Bytes of a request body on the client port, JSON or gRPC.
+/// Size of a JSON or gRPC request body on the client port.
 pub const REQUEST_BODY_BYTES: usize = 1 << 20;
-/// Bytes of a larger body that are read and thrown away, so that a client which is still sending sees the answer.
+/// How much of an oversized body is read and discarded, so that a client that is still sending receives the response.
 pub const DISCARDED_BODY_BYTES: usize = 4 << 20;
-/// Bytes of all the headers of one request on the client port.
+/// Total size of a request's headers on the client port.
 pub const REQUEST_HEADER_BYTES: usize = 16 << 10;
-/// Bytes of an error's message on the gRPC front, which stands in the trailers twice.
+/// Size of a gRPC error message, which appears in the trailers twice.
 pub const GRPC_MESSAGE_BYTES: usize = 1 << 10;
-/// Parameters of a request in a form.
+/// Parameters in a form-encoded request.
 pub const FORM_PARAMETERS: usize = 4_096;
-/// Nesting of a JSON request.
+/// Nesting depth of a JSON request.
 pub const JSON_DEPTH: usize = 32;
-/// Entries of all the lists and maps of one request. Each list has a smaller bound of its own, which its operation
-/// tells.
+/// Total entries in all lists and maps of a request. Each operation also enforces smaller limits on individual lists.
 pub const REQUEST_ENTRIES: usize = 4_096;
-/// Bytes of a request whose sender is known only by what the request itself says.
+/// Body size of an unsigned request, whose sender can only be authenticated from the body itself.
 pub const UNPROVED_BODY_BYTES: usize = 128 << 10;
-/// Connections that the client port keeps open.
+/// Open connections on the client port.
 pub const CLIENT_CONNECTIONS: usize = 12_000;
-/// Connections that the peer port keeps open.
+/// Open connections on the peer port.
 pub const PEER_CONNECTIONS: usize = 256;
-/// Open files that a node asks the system for: its connections, and [`RESERVED_FILES`].
+/// The file descriptor limit that a node requests: its connections plus [`RESERVED_FILES`].
 pub const OPEN_FILES: usize = CLIENT_CONNECTIONS + PEER_CONNECTIONS + RESERVED_FILES;
-/// Open files that clients cannot take from the log, the state store and connections between nodes.
+/// File descriptors reserved for the log, the state store and peer connections, so that clients cannot exhaust them.
 pub const RESERVED_FILES: usize = 512;
-/// Requests at once on one HTTP/2 connection.
+/// Concurrent requests per HTTP/2 connection.
 pub const STREAMS_PER_CONNECTION: u32 = 256;
-/// Time for a TLS handshake.
 pub const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time from the handshake to the end of the first request's headers.
+/// Timeout from the TLS handshake to the end of the first request's headers.
 pub const HEADER_TIMEOUT: Duration = Duration::from_secs(15);
-/// Time from one request of an HTTP/1 connection to the end of the next one's headers. Load balancers keep idle
-/// connections for 60 s, and would send a request into a connection that closes sooner.
+/// Timeout from one HTTP/1 request to the end of the next one's headers. Load balancers keep idle connections for 60 s,
+/// and could send a request on a connection that is closing if this were shorter.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
-/// Time for the body of a request.
+/// Timeout for receiving a request body.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Bytes of answers on the client port that a node holds at once for clients that have not taken them.
+/// Total size of the responses that a node buffers for slow clients.
 pub const UNSENT_BYTES: usize = 256 << 20;
-/// Time for a client to take an answer.
+/// Timeout for a client to read a response.
 pub const SEND_TIMEOUT: Duration = Duration::from_secs(30);
-/// Bytes of requests on the client port that a node holds at once, over all connections.
+/// Total size of the requests that a node buffers on the client port, across all connections.
 pub const INTAKE_BYTES: usize = 128 << 20;
-/// The part of [`INTAKE_BYTES`] that only small requests may use.
+/// The part of [`INTAKE_BYTES`] that is reserved for small requests.
 pub const INTAKE_RESERVE_BYTES: usize = 32 << 20;
-/// Bytes of a body that count as small. A small body is decoded at once, and a larger one only after its sender is
-/// authenticated. So most requests are authenticated once, and strangers cannot make the node decode much.
+/// A body up to this size is decoded immediately, and a larger one only after its sender is authenticated. Most
+/// requests are therefore authenticated once, and unauthenticated clients cannot make the node decode much.
 pub const SMALL_BODY_BYTES: usize = 4 << 10;
-/// Bytes that each request counts beside its body, for its headers, its stream and its task.
+/// Memory charged to each request in addition to its body, for its headers, stream and task.
 pub const REQUEST_OVERHEAD_BYTES: usize = 4 << 10;
-/// Requests that are between the door of the service and their answer, on one node.
+/// Requests in the request pipeline of one node.
 pub const REQUESTS_IN_FLIGHT: usize = 8_192;
-/// Requests in flight above which principals are held to their shares.
+/// Number of requests in flight above which each principal is limited to its fair share.
 pub const CONTENDED_REQUESTS: usize = 512;
-/// Requests that a principal may be ahead of its share while there is contention.
+/// Requests by which a principal may exceed its fair share under contention.
 pub const SHARE_BURST: u32 = 256;
-/// Time after its last request during which a principal counts as active when shares are made.
+/// How long a principal counts as active after its last request when fair shares are computed.
 pub const SHARE_PERIOD: Duration = Duration::from_secs(1);
-/// Principals whose use a node keeps account of.
+/// Principals whose request rates a node tracks.
 pub const PRINCIPAL_BUCKETS: usize = 4_096;
-/// Addresses and credentials whose failures a node keeps account of.
+/// Addresses and credentials whose failures a node tracks.
 pub const FAILURE_BUCKETS: usize = 16_384;
-/// Failures that an address may have, as a multiple of those of one credential from that address.
+/// Failure limit of an address, as a multiple of the limit for one credential from that address.
 pub const FAILURES_PER_ADDRESS: u32 = 10;
-/// Time that a stopping node gives to requests under way.
+/// How long a node waits for requests in flight during shutdown.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time before the end of its certificate at which a client is asked to connect again; longer than any request takes.
+/// How long before its certificate expires a client is asked to reconnect. Longer than any request takes.
 pub const CERTIFICATE_NOTICE: Duration = Duration::from_mins(1);
 
-/// Greatest difference between the date of a signature and this node's clock, either way (AWS: 15 minutes).
+/// Allowed skew between a signature's date and this node's clock, in either direction (AWS: 15 minutes).
 pub const SIGNATURE_AGE: Duration = Duration::from_secs(15 * 60);
-/// Derived signing keys that a node keeps: one an access key, day and region.
+/// Derived signing keys that a node caches, one per access key, day and region.
 pub const SIGNING_KEYS: usize = 10_000;
 
-/// Steps that one request may take, each of about a nanosecond: see [`crate::Steps`].
+/// Work budget of a request, in steps of about a nanosecond. See [`crate::Steps`].
 pub const REQUEST_STEPS: u64 = 1 << 30;
-/// Steps that one decision on policies may take. It cannot be interrupted.
+/// Work budget of one policy evaluation, which cannot be interrupted.
 pub const DECISION_STEPS: u64 = 1 << 20;
-/// Steps after which a request lets others run.
+/// Steps after which a request yields to other tasks.
 pub const STEPS_PER_TURN: u64 = 1 << 14;
-/// Time from a request's arrival to its answer; a write that is not known by then is unknown.
+/// Deadline from a request's arrival to its response. A write that has not completed by then has an unknown outcome.
 pub const REQUEST_DEADLINE: Duration = Duration::from_secs(10);
-/// Time for one attempt at forwarding a proposal to the leader.
+/// Timeout for one attempt to forward a proposal to the leader.
 pub const FORWARD_TIMEOUT: Duration = Duration::from_secs(4);
-/// Pause before a proposal or a barrier is tried again without a leader.
+/// Delay before retrying a proposal or read barrier while there is no leader.
 pub const LEADER_RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Times that a use case decides again after a Conflict.
+/// How often an operation is re-evaluated after a conflict with a concurrent write.
 pub const DECISIONS_PER_REQUEST: usize = 4;
-/// Requests that wait for one read barrier.
+/// Requests waiting for one read barrier.
 pub const BARRIER_WAITERS: usize = 65_536;
-/// Secrets of access keys that a node keeps opened.
+/// Decrypted secret access keys that a node caches.
 pub const OPENED_ACCESS_KEYS: usize = 4_096;
-/// Versions of key material that a node keeps opened.
+/// Decrypted key material versions that a node caches.
 pub const OPENED_KEY_MATERIAL: usize = 1_024;
-/// Proposals that this node has under way.
+/// Proposals in flight per node.
 pub const PROPOSALS_IN_FLIGHT: usize = 8_192;
 
-/// Reads that one command dates; those beyond are not dated.
+/// Last-accessed dates that one command updates. Further reads are not recorded.
 pub const TOUCHES_PER_COMMAND: usize = 1_024;
-/// Longest time that the first read of a day waits for its date.
+/// How long a secret's first read of the day waits for its last-accessed date to be recorded.
 pub const TOUCH_WAIT: Duration = Duration::from_millis(50);
 
-/// Anchors of a node's audit trail that the state keeps: the last one of each day.
+/// Audit trail anchors that the state retains per node: the last one of each day.
 pub const TRAIL_ANCHORS: usize = 400;
 
-/// Authorities of clients that the state adds to those of the nodes' own files, and that it takes away. It decides the
-/// results of `apply`.
+/// Size of each list in the state that overrides the nodes' client CA files: trusted CAs and distrusted CAs. Affects
+/// the results of `apply`.
 pub const CLIENT_AUTHORITIES: usize = 16;
-/// Bytes of the certificate of an authority, PEM.
+/// Size of a PEM-encoded CA certificate.
 pub const AUTHORITY_BYTES: usize = 16 << 10;
-/// Certificates of clients that end soon and that one node reports.
+/// Expiring client certificates that one node reports.
 pub const ENDING_CLIENTS: usize = 64;
 
 /// Deleted secrets that one command purges.
 pub const PURGED_PER_COMMAND: usize = 512;
-/// Greatest difference between the clocks of the leader and of a quorum at which anything is purged.
+/// Nothing is purged while the clock skew between the leader and a quorum exceeds this.
 pub const CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
 
-/// Results of proposals that `apply` remembers, by count.
+/// Number of proposal results that `apply` retains.
 pub const PROPOSAL_RESULTS: usize = 16_384;
-/// Results of proposals that `apply` remembers, by age in log time.
+/// How long `apply` retains a proposal result, in log time.
 pub const PROPOSAL_RESULT_AGE: Duration = Duration::from_secs(15 * 60);
 
-/// Secrets that are gone and that watches are still told of, by count. It decides the results of `apply`.
+/// Deleted secrets that are retained so that watches can report them. Affects the results of `apply`.
 pub const GONE_SECRETS: usize = 100_000;
-/// The same, by age in log time.
+/// How long a deleted secret is retained for watches, in log time.
 pub const GONE_SECRET_AGE: Duration = Duration::from_hours(30 * 24);
-/// Results of proposals and secrets that are gone, of which one command ends the memory. It decides what `apply` does.
+/// Proposal results and deleted-secret entries that one command garbage-collects. Affects the behavior of `apply`.
 pub const FORGOTTEN_PER_COMMAND: usize = 1_024;
-/// Names and ARNs that one watch is for.
+/// Secret names and ARNs per watch.
 pub const WATCHED_IDS: usize = 1_000;
-/// Beginnings of names that one watch is for.
+/// Name prefixes per watch.
 pub const WATCHED_PREFIXES: usize = 10;
-/// Watches of a node.
+/// Watches per node.
 pub const WATCHES: usize = 12_000;
-/// Watches of one principal on a node. The sessions of a role count as one.
+/// Watches per principal on a node. All sessions of a role count as one principal.
 pub const WATCHES_PER_PRINCIPAL: usize = 10_000;
-/// Secrets that the watches of a node remember, each watch for itself.
+/// Secrets tracked by all watches on a node. A secret counts once for each watch.
 pub const WATCHED_SECRETS: usize = 2_000_000;
-/// Changed secrets that a watch remembers until it tells of them. Above that, it looks at all of its secrets.
+/// Changed secrets that a watch queues for reporting. Beyond this, it rescans all of its secrets.
 pub const MARKED_SECRETS: usize = 10_000;
-/// Pause between two messages in which a watch confirms that it misses nothing.
+/// Interval between the progress events that confirm that a watch is up to date.
 pub const WATCH_PROGRESS: Duration = Duration::from_secs(10);
 
-/// Bytes of one log payload: a value, its wrapped key and the metadata of its secret, sealed.
+/// Size of an encrypted log payload: a value, its wrapped data key and the secret's metadata.
 pub const LOG_PAYLOAD_BYTES: usize = 512 << 10;
-/// Bytes of one log segment, preallocated and zero-filled.
+/// Size of a log segment, which is preallocated and zero-filled.
 pub const LOG_SEGMENT_BYTES: u64 = 64 << 20;
-/// Bytes of frames that the log writes and syncs at once.
+/// Size of the frames that the log writes and syncs in one batch.
 pub const LOG_BATCH_BYTES: usize = 4 << 20;
-/// Bytes of frames that wait for the log's writer before a caller has to wait.
+/// Size of the frames queued for the log writer before callers have to wait.
 pub const LOG_QUEUE_BYTES: usize = 16 << 20;
-/// Changes that wait for the log's writer before a caller has to wait.
+/// Number of changes queued for the log writer before callers have to wait.
 pub const LOG_QUEUE_CHANGES: usize = 16_384;
-/// Bytes that one read of the log returns, at least one entry.
+/// Size of one log read. A read always returns at least one entry.
 pub const LOG_READ_BYTES: usize = 4 << 20;
-/// Bytes of one append message between peers.
+/// Size of one Raft append message.
 pub const APPEND_BYTES: usize = 4 << 20;
-/// Bytes of log entries that are kept in memory for followers that keep up.
+/// Size of the in-memory log cache that serves up-to-date followers.
 pub const LOG_CACHE_BYTES: usize = 32 << 20;
-/// Bytes of log after which a checkpoint is taken.
+/// Log growth that triggers a checkpoint.
 pub const CHECKPOINT_LOG_BYTES: u64 = 128 << 20;
-/// Age of the last checkpoint after which one is taken if anything changed.
+/// Checkpoint age that triggers a new one, if anything has changed.
 pub const CHECKPOINT_AGE: Duration = Duration::from_mins(5);
-/// Entries of the log behind a checkpoint that are kept for followers that were briefly away.
+/// Log entries retained before a checkpoint, so that briefly disconnected followers can catch up.
 pub const KEPT_LOG_ENTRIES: u64 = 10_000;
-/// Bytes of such entries.
+/// Total size of the log entries retained before a checkpoint.
 pub const KEPT_LOG_BYTES: u64 = 64 << 20;
-/// Bytes of one pack of a checkpoint before it is sealed; a record that has more is a pack of its own.
+/// Size of a checkpoint pack before encryption. A larger state record gets a pack of its own.
 pub const CHECKPOINT_PACK_BYTES: usize = 16 << 10;
-/// Records, and removals of records, in one pack.
+/// State records and deletions per checkpoint pack.
 pub const CHECKPOINT_PACK_RECORDS: usize = 512;
-/// Bytes of packs that a checkpoint writes to the state store between two syncs, but for the last pack.
+/// Size of the packs that a checkpoint writes between syncs, not counting the last pack.
 pub const CHECKPOINT_BATCH_BYTES: usize = 8 << 20;
-/// Incremental checkpoints after which one is written whole.
+/// Number of incremental checkpoints that triggers a full one.
 pub const CHECKPOINTS_SINCE_WHOLE: u64 = 63;
-/// Entries in packs, for each record of the state, above which a checkpoint is written whole.
+/// Ratio of pack entries to state records above which the next checkpoint is a full one.
 pub const CHECKPOINT_ENTRIES_PER_RECORD: u64 = 2;
-/// Entries in packs up to which none is written whole because of their number.
+/// Up to this many pack entries, their number never triggers a full checkpoint.
 pub const CHECKPOINT_SPARE_ENTRIES: u64 = 65_536;
-/// Entries in packs, for each record of the state, above which the state's files are written anew at once.
+/// Ratio of pack entries to state records above which the state files are rewritten immediately.
 pub const DEAD_ENTRIES_PER_RECORD: u64 = 4;
-/// Bytes of the state's files up to which they are not.
+/// State files up to this size are exempt from that immediate rewrite.
 pub const STATE_FILES_SPARE_BYTES: u64 = 64 << 10;
-/// Bytes of one chunk of a snapshot stream.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 << 10;
-/// Bytes of one message on the peer port.
+/// Size of a message on the peer port.
 pub const PEER_MESSAGE_BYTES: usize = 8 << 20;
-/// Backups that a node makes at once. Each keeps the state of its log index in memory.
+/// Concurrent backups per node. Each keeps the state at its log index in memory.
 pub const BACKUPS_AT_ONCE: usize = 2;
-/// Time in which the reader of a backup must take something.
+/// A backup download is aborted if the client reads nothing for this long.
 pub const BACKUP_READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// Regions that one RemoveRegionsFromReplication names, each once. It is ours: AWS's model has no bound, and no cluster
-/// serves so many.
+/// Distinct regions per RemoveRegionsFromReplication request. Specific to Conclave: the AWS model has no limit, and no
+/// cluster serves this many regions.
 pub const REGIONS_PER_REQUEST: usize = 100;
-/// Default of the quota of regions that a secret is replicated to.
+/// Default quota.
 pub const REPLICAS_PER_SECRET: usize = 100;
-/// Characters of a region.
 pub const REGION_CHARS: usize = 128;
-/// Characters of a secret's ARN where a request names another secret than its own.
+/// Allowed length of an ARN that refers to a secret other than the request's target.
 pub const SECRET_ARN_CHARS: std::ops::RangeInclusive<usize> = 20..=2_048;
 
-/// Users of an account.
 pub const USERS_PER_ACCOUNT: usize = 5_000;
-/// Groups of an account.
 pub const GROUPS_PER_ACCOUNT: usize = 300;
-/// Roles of an account.
 pub const ROLES_PER_ACCOUNT: usize = 1_000;
-/// Managed policies of an account, without the built-in ones.
+/// Managed policies per account, excluding built-in ones.
 pub const POLICIES_PER_ACCOUNT: usize = 1_500;
-/// Access keys of a user, or of an account's root.
+/// Also applies to an account's root user.
 pub const ACCESS_KEYS_PER_USER: usize = 2;
-/// Groups that a user is in.
 pub const GROUPS_PER_USER: usize = 10;
-/// Managed policies attached to a user, a group or a role.
+/// Managed policies attached to one user, group or role.
 pub const ATTACHED_POLICIES: usize = 10;
-/// Versions of a managed policy.
+/// Versions per managed policy.
 pub const POLICY_VERSIONS: usize = 5;
-/// Characters of a managed policy, white space apart.
+/// Excludes whitespace.
 pub const MANAGED_POLICY_CHARS: usize = 6_144;
-/// Characters of all inline policies of a user, white space apart.
+/// Total length of a user's inline policies, excluding whitespace.
 pub const USER_INLINE_CHARS: usize = 2_048;
-/// Characters of all inline policies of a group, white space apart.
+/// Total length of a group's inline policies, excluding whitespace.
 pub const GROUP_INLINE_CHARS: usize = 5_120;
-/// Characters of all inline policies of a role, white space apart.
+/// Total length of a role's inline policies, excluding whitespace.
 pub const ROLE_INLINE_CHARS: usize = 10_240;
-/// Characters of a role's trust policy, white space apart.
+/// Excludes whitespace.
 pub const TRUST_POLICY_CHARS: usize = 2_048;
-/// Bytes of one such policy, and of all inline policies of one identity, with white space. It is ours: AWS has 131,072,
-/// five times in one record of a managed policy.
+/// Size of one IAM policy, and of all inline policies of one identity, including whitespace. Specific to Conclave: AWS
+/// allows 131,072, but the state record of a managed policy holds five versions.
 pub const IAM_POLICY_BYTES: usize = 32 << 10;
-/// Tags of a user, a role or a managed policy.
+/// Tags per user, role or managed policy.
 pub const TAGS_PER_IDENTITY: usize = 50;
-/// Client certificates that are bound to a user, a role or root. Tenants can fill half of these places.
+/// Client certificates bound to users, roles or root. Tenants may use up to half of them.
 pub const CERTIFICATE_BINDINGS: usize = 10_000;
-/// Client certificates that are bound in one tenant's account.
+/// Client certificate bindings per tenant account.
 pub const TENANT_CERTIFICATE_BINDINGS: usize = 100;
-/// Bytes of a name in a client certificate.
+/// Length of a name in a client certificate.
 pub const CERTIFICATE_NAME_BYTES: usize = 2_048;
-/// Wraps of data keys that one command makes for new replicas: at some 150 bytes each they fill half of a log payload.
+/// Data keys that one command wraps for new replicas. At about 150 bytes each, they fill half of a log payload.
 pub const WRAPS_PER_COMMAND: usize = 1_700;
-/// Uses of access keys that one command dates.
+/// Last-used dates of access keys that one command updates.
 pub const KEY_USES_PER_COMMAND: usize = 512;
-/// Accounts of tenants, with those that were purged, whose ids are never given again.
+/// Includes purged accounts, whose IDs are never reused.
 pub const TENANT_ACCOUNTS: usize = 10_000;
-/// Characters of what an account is called.
 pub const ACCOUNT_NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=50;
-/// Days in which an account that was closed can be opened again.
+/// Allowed length of the window during which a closed account can be reopened.
 pub const ACCOUNT_WINDOW_DAYS: std::ops::RangeInclusive<i64> = 7..=90;
-/// The same where the request does not say. Source: AWS, Account Management, "Close an AWS account".
+/// Source: AWS Account Management, "Close an AWS account".
 pub const DEFAULT_ACCOUNT_WINDOW_DAYS: u32 = 90;
 
-/// Rotators of the cluster.
+/// Rotators per cluster.
 pub const ROTATORS: usize = 1_000;
-/// Characters of a rotator's name, as of a Lambda function's.
+/// The same as for a Lambda function name.
 pub const ROTATOR_NAME_CHARS: usize = 64;
-/// Characters of a rotator's URL.
 pub const ROTATOR_URL_CHARS: usize = 2_048;
-/// Hosts, networks, users and master secrets of a rotator, of each.
+/// Entries in each of a rotator's allowlists: hosts, networks, users and master secrets.
 pub const ROTATOR_REACH: usize = 1_000;
-/// Characters of one of them.
+/// Length of an entry in a rotator's allowlists.
 pub const ROTATOR_REACH_CHARS: usize = 2_048;
-/// Bytes of the authorities that a rotator trusts.
+/// Size of a rotator's CA bundle.
 pub const ROTATOR_CA_BYTES: usize = 64 << 10;
-/// Seconds that one step of a rotation may take.
+/// Allowed timeout for a rotation step.
 pub const ROTATION_STEP_SECONDS: std::ops::RangeInclusive<u64> = 1..=900;
-/// Time for one step of a rotation if the request sets none, as for rotation functions of AWS.
+/// Default timeout for a rotation step, as for AWS rotation functions.
 pub const DEFAULT_ROTATION_STEP: Duration = Duration::from_secs(30);
-/// Steps that one rotator carries out at once.
+/// Allowed limit on a rotator's concurrent steps.
 pub const ROTATOR_STEPS_AT_ONCE: std::ops::RangeInclusive<u32> = 1..=256;
-/// Steps at once of a rotator that takes several, if the request sets no number.
+/// Default limit on concurrent steps, for rotators that support concurrency.
 pub const DEFAULT_ROTATOR_STEPS_AT_ONCE: u32 = 16;
-/// Processes in which a node has steps of built-in rotators carried out at once; others wait for their turn.
+/// Concurrent processes for built-in rotator steps per node. Further steps are queued.
 pub const ROTATOR_PROCESSES: usize = 32;
-/// Rotations that the leader carries out at once.
+/// Concurrent rotations on the leader.
 pub const ROTATIONS_AT_ONCE: usize = 64;
-/// Rotations that the leader begins in a second. Each costs as much as some hundred reads.
+/// Rotations that the leader starts per second. Each costs as much as a few hundred reads.
 pub const ROTATIONS_PER_SECOND: u32 = 5;
-/// Characters of the reason why a step failed.
+/// Length of a failed step's error message.
 pub const ROTATION_FAILURE_CHARS: usize = 1_024;
 
-/// Bytes of the texts of policies that a node keeps parsed. A parsed policy takes ten to twenty times its text.
+/// Total source size of the parsed policies that a node caches. A parsed policy is 10 to 20 times larger than its
+/// source.
 pub const PARSED_POLICY_BYTES: usize = 8 << 20;
 
-/// Seconds of a role's session, but for the role's own bound.
+/// Allowed duration of a role session. The role's own maximum also applies.
 pub const ROLE_SESSION_SECS: std::ops::RangeInclusive<i64> = 900..=43_200;
-/// Seconds of a role's session where the request does not say.
 pub const DEFAULT_ROLE_SESSION_SECS: u32 = 3_600;
-/// Seconds of a session that another session of a role has begun, and of one of root.
+/// Duration limit for chained role sessions and root sessions.
 pub const SHORT_SESSION_SECS: u32 = 3_600;
-/// Seconds of a user's own session.
+/// Allowed duration of a user's own session.
 pub const USER_SESSION_SECS: std::ops::RangeInclusive<i64> = 900..=129_600;
-/// Seconds of a user's own session where the request does not say.
 pub const DEFAULT_USER_SESSION_SECS: u32 = 43_200;
-/// Bytes of what a session's token says: in base64 it has to fit among the headers of a request.
+/// Size of a session token's claims, which must fit in the request headers when base64-encoded.
 pub const SESSION_CLAIM_BYTES: usize = 6 << 10;
-/// Characters of a session's token.
 pub const SESSION_TOKEN_CHARS: usize = 12 << 10;
-/// Characters of the policy that a session is given.
+/// Length of an inline session policy.
 pub const SESSION_POLICY_CHARS: usize = 2_048;
-/// Managed policies that a session is given.
+/// Managed policies per session.
 pub const SESSION_POLICY_ARNS: usize = 10;
-/// Sessions whose tokens are kept opened, each with up to some 50 KiB.
+/// Decrypted session tokens that a node caches, each up to about 50 KiB.
 pub const OPENED_SESSIONS: usize = 2_048;
-/// Virtual MFA devices of an account.
 pub const MFA_DEVICES_PER_ACCOUNT: usize = 10_000;
-/// MFA devices of a user.
 pub const MFA_DEVICES_PER_USER: usize = 8;
-/// Wrong codes in a row that a device takes before it has to rest.
+/// Consecutive wrong codes after which an MFA device is temporarily locked out.
 pub const FREE_MFA_FAILURES: u32 = 5;
-/// The first rest of a device; it doubles with each further wrong code.
+/// The first lockout period. It doubles with each further wrong code.
 pub const FIRST_MFA_REST: Duration = Duration::from_secs(30);
-/// The longest rest of a device.
 pub const LONGEST_MFA_REST: Duration = Duration::from_secs(15 * 60);
-/// Identity providers of an account.
 pub const OIDC_PROVIDERS_PER_ACCOUNT: usize = 100;
-/// Audiences of an identity provider.
 pub const CLIENT_IDS_PER_PROVIDER: usize = 100;
-/// Thumbprints of an identity provider.
 pub const THUMBPRINTS_PER_PROVIDER: usize = 5;
-/// Bytes of the keys of an identity provider, and of each other document that it is asked for.
+/// Size of an identity provider's key set, and of any other document fetched from it.
 pub const IDENTITY_DOCUMENT_BYTES: usize = 64 << 10;
-/// Keys of an identity provider.
+/// Signing keys per identity provider.
 pub const KEYS_PER_PROVIDER: usize = 64;
-/// Characters of a token of an identity provider.
+/// Allowed length of a web identity token.
 pub const IDENTITY_TOKEN_CHARS: std::ops::RangeInclusive<usize> = 4..=20_000;
-/// Time for an identity provider to give its keys.
+/// Timeout for fetching an identity provider's keys.
 pub const IDENTITY_PROVIDER_TIMEOUT: Duration = Duration::from_secs(4);
-/// Time after which the keys of an identity provider are fetched again.
+/// Age at which an identity provider's keys are refetched.
 pub const IDENTITY_KEYS_AGE: Duration = Duration::from_secs(60 * 60);
-/// Time for which the answer of an API server to a token counts.
+/// How long the result of a Kubernetes TokenReview is cached.
 pub const IDENTITY_REVIEW_AGE: Duration = Duration::from_secs(5);
-/// Answers of API servers that a node remembers.
+/// TokenReview results that a node caches.
 pub const IDENTITY_REVIEWS: usize = 4_096;
-/// Shortest time between two requests to an identity provider, whatever keys tokens name.
+/// Minimum interval between requests to an identity provider, regardless of the keys that tokens refer to.
 pub const IDENTITY_KEYS_PAUSE: Duration = Duration::from_secs(30);
 
-/// Bytes of a request's members in its audit record. The largest policy of a key fits.
+/// Size of the request parameters in an audit record. The largest key policy fits.
 pub const PARAMETERS_BYTES: usize = 40_000;
-/// The same of a request that was refused.
+/// Size of the request parameters in the audit record of a rejected request.
 pub const REFUSED_PARAMETERS_BYTES: usize = 4_096;
-/// Bytes of an error's message and of a client's own description in an audit record. Source: AWS CloudTrail user guide.
+/// Size of the error message and of the user agent in an audit record. Source: AWS CloudTrail user guide.
 pub const RECORDED_TEXT_BYTES: usize = 1_024;
-/// Bytes of the events in an answer, unless it is one event. Most clients of gRPC take messages of 4 MiB.
+/// Size of the events in a response, unless there is only one. Most gRPC clients accept messages of up to 4 MiB.
 pub const EVENTS_BYTES: usize = 2 << 20;
-/// Requests of one unknown sender with one error in a second that get records of their own. One record counts the rest.
+/// Individual audit records per second for unauthenticated requests with the same source and error. A summary record
+/// counts the rest.
 pub const STRANGERS_RECORDED: u64 = 10;
 
-// Monitoring. Alarms, topics and filters are counted in each region of an account.
+// CloudWatch. Alarms, topics and filters are counted per account and region.
 
-/// Entries in the lists of a request with 1,000 values for metrics, or with 500 queries.
+/// Total list entries in a request, enough for 1,000 metric values or 500 queries.
 pub const METRIC_REQUEST_ENTRIES: usize = 16_384;
-/// Alarms of a region.
 pub const ALARMS_PER_REGION: usize = 1_000;
-/// Entries in the history of the alarms of a region; the oldest ones make room.
+/// Alarm history entries per region. The oldest are evicted first.
 pub const ALARM_EVENTS_PER_REGION: u64 = 5_000;
-/// Days for which the history of alarms is kept.
+/// Retention period of the alarm history.
 pub const ALARM_EVENT_DAYS: u32 = 14;
-/// Topics of a region.
 pub const TOPICS_PER_REGION: usize = 100;
-/// Subscriptions of a topic.
 pub const SUBSCRIPTIONS_PER_TOPIC: usize = 20;
-/// Messages of a region that wait for their receivers.
+/// Undelivered notifications per region.
 pub const NOTICES_PER_REGION: usize = 1_000;
-/// Bytes of those messages.
+/// Total size of the undelivered notifications per region.
 pub const NOTICE_BYTES_PER_REGION: usize = 8 << 20;
-/// Metric filters of a region.
 pub const METRIC_FILTERS_PER_REGION: usize = 100;
-/// Metrics that an account makes itself, by PutMetricData and by metric filters.
+/// Custom metrics per account, whether created by PutMetricData or by metric filters.
 pub const CUSTOM_SERIES_PER_ACCOUNT: usize = 1_000;
-/// Points of those metrics, and as many of the built-in ones, beyond which old points lose their detail early. With
-/// twice as many, PutMetricData is refused.
+/// Data points per account, counted separately for custom and built-in metrics, above which old points are downsampled
+/// early. PutMetricData is rejected at twice this number.
 pub const POINTS_PER_ACCOUNT: u64 = 500_000;
-/// Different values that a point keeps for percentiles.
+/// Distinct values that a data point retains for percentiles.
 pub const VALUES_PER_POINT: usize = 150;
-/// Months for which usage is kept, beside the present one.
+/// Months of usage that are retained in addition to the current one.
 pub const USAGE_MONTHS: u32 = 13;
-/// Keys of tags that the usage of an account's month is told apart by.
+/// Tag keys by which an account's monthly usage is broken down.
 pub const USAGE_TAG_KEYS: usize = 20;
-/// Values of such a key, and principals, that have a row of their own.
+/// Tag values per key, and principals, that get their own usage row.
 pub const USAGE_ROWS: usize = 1_000;
-/// Days of a free trial.
+/// Length of the free trial.
 pub const TRIAL_DAYS: u32 = 30;
 
 // The console.
 
-/// Characters of a user's password. Source: IAM user guide, the default password policy.
+/// Allowed length of a console password. Source: IAM user guide, default password policy.
 pub const LOGIN_PASSWORD_CHARS: std::ops::RangeInclusive<usize> = 8..=128;
-/// Sessions of an account that were signed out of, and links that were used, in about a day.
+/// Signed-out sessions and used sign-in links that are tracked per account, over about a day.
 pub const ENDED_SESSIONS_PER_ACCOUNT: usize = 20_000;
-/// The part of [`ENDED_SESSIONS_PER_ACCOUNT`] that one user or role may take, so that none shuts out the others.
+/// The share of [`ENDED_SESSIONS_PER_ACCOUNT`] that one user or role may use, so that it cannot lock out the others.
 pub const ENDED_SESSIONS_PER_HOLDER: usize = 200;
-/// Rotations of a secret that are kept beside its last one.
+/// Past rotations that are retained per secret in addition to the latest one.
 pub const PAST_ROTATIONS: usize = 19;

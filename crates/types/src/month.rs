@@ -1,4 +1,4 @@
-//! Months of the calendar, in UTC.
+//! Calendar months in UTC.
 
 use std::fmt;
 
@@ -8,20 +8,20 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 const FIRST_YEAR: u32 = 1970;
 const LAST_YEAR: u32 = 9999;
 
-/// A month, by its distance from January 1970.
+/// A calendar month, counted from January 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Month(pub u32);
 
 impl Month {
-    /// The month that a moment is in.
+    /// Returns the month that contains `moment`.
     pub fn of(moment: Timestamp) -> Self {
-        // 400 years have 146,097 days, so the guess is one month off at most.
+        // 400 years have 146,097 days, so the estimate is off by at most one month.
         let guess = (moment.as_millis() / DAY_MS * 4_800 / 146_097).min(u64::from(LAST_YEAR - FIRST_YEAR) * 12);
         let guess = Self(u32::try_from(guess).unwrap_or_default());
         [guess.next(), guess].into_iter().find(|month| month.start() <= moment).unwrap_or(guess.minus(1))
     }
 
-    /// Reads `2026-11`.
+    /// Parses `YYYY-MM`, for example `2026-11`.
     pub fn parse(text: &str) -> Option<Self> {
         let (year, month) = text.split_once('-').filter(|(year, month)| year.len() == 4 && month.len() == 2)?;
         let number = |text: &str| text.parse::<u32>().ok().filter(|_| !text.starts_with('+'));
@@ -29,7 +29,7 @@ impl Month {
         Some(Self(number(year)?.checked_sub(FIRST_YEAR)? * 12 + month - 1))
     }
 
-    /// The first moment of the month.
+    /// Returns the first instant of the month.
     pub fn start(self) -> Timestamp {
         const DAYS_BEFORE: [u64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
         let (year, month) = (u64::from(FIRST_YEAR + self.0 / 12), self.0 as usize % 12);
@@ -39,24 +39,21 @@ impl Month {
         Timestamp::from_millis(days.saturating_mul(DAY_MS))
     }
 
-    /// The month after this one.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// The month so many before this one.
     #[must_use]
     pub const fn minus(self, months: u32) -> Self {
         Self(self.0.saturating_sub(months))
     }
 
-    /// Milliseconds that the month has in common with a range of time.
+    /// Returns how many milliseconds of the range `from..until` fall within this month.
     pub fn overlap_ms(self, from: Timestamp, until: Timestamp) -> u64 {
         until.min(self.next().start()).as_millis().saturating_sub(from.max(self.start()).as_millis())
     }
 
-    /// Milliseconds of the month.
     pub fn length_ms(self) -> u64 {
         self.next().start().as_millis() - self.start().as_millis()
     }

@@ -1,4 +1,5 @@
-//! Names of the AWS API: accounts, regions, secrets, versions, labels, tags.
+//! Validated identifiers of the AWS API: accounts, regions, secret names and ARNs, version IDs, staging labels and
+//! tags.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,58 +7,46 @@ use std::sync::Arc;
 
 use crate::limits;
 
-/// A name that breaks its rule; `Display` says which rule.
+/// An invalid name. `Display` states the rule that it violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
-    /// An account id is twelve digits.
     #[error("an account id is twelve digits")]
     Account,
-    /// A region is letters, digits and hyphens, at most 128.
     #[error("a region is lower-case letters, digits and hyphens, at most 128 characters")]
     Region,
-    /// A secret's name has a character outside `A-Za-z0-9/_+=.@-!` or more than 512.
+    /// The secret name is empty, exceeds 512 characters or has a character outside `A-Za-z0-9/_+=.@-!`.
     #[error("Invalid name. Must be a valid name containing alphanumeric characters, or any of the following: -/_+=.@!")]
     SecretName,
-    /// An alias is `alias/` and letters, digits, `/`, `_` and `-`, at most 256 characters.
     #[error("an alias is alias/ and letters, digits and any of /_-, at most 256 characters")]
     AliasName,
-    /// A version id is 32 to 64 characters.
     #[error("a version id is 32 to 64 characters")]
     VersionId,
-    /// A staging label is 1 to 256 characters.
     #[error("a staging label is 1 to 256 characters")]
     StagingLabel,
-    /// A user's name has a character outside `A-Za-z0-9_+=,.@-` or more than 64.
     #[error("a user's name is 1 to 64 letters, digits and any of _+=,.@-")]
     UserName,
-    /// A role's name has a character outside `A-Za-z0-9_+=,.@-` or more than 64.
     #[error("a role's name is 1 to 64 letters, digits and any of _+=,.@-")]
     RoleName,
-    /// A group's name has a character outside `A-Za-z0-9_+=,.@-` or more than 128.
     #[error("a group's name is 1 to 128 letters, digits and any of _+=,.@-")]
     GroupName,
-    /// A policy's name has a character outside `A-Za-z0-9_+=,.@-` or more than 128.
     #[error("a policy's name is 1 to 128 letters, digits and any of _+=,.@-")]
     PolicyName,
-    /// A session's name has a character outside `A-Za-z0-9_+=,.@-`, less than 2 or more than 64.
     #[error("a session's name is 2 to 64 letters, digits and any of _+=,.@-")]
     SessionName,
-    /// A path is `/`, or visible ASCII characters between two slashes, at most 512.
     #[error("a path is /, or visible characters between two slashes, at most 512 altogether")]
     IamPath,
 }
 
-/// A twelve-digit account.
+/// A 12-digit account ID.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccountId(u64);
 
 impl AccountId {
-    /// The number whose twelve digits the id is.
     pub const fn number(self) -> u64 {
         self.0
     }
 
-    /// Makes an id from its number; `None` when it has more than twelve digits.
+    /// Returns `None` if `number` has more than 12 digits.
     pub const fn from_number(number: u64) -> Option<Self> {
         if number <= 999_999_999_999 { Some(Self(number)) } else { None }
     }
@@ -93,16 +82,12 @@ macro_rules! text_id {
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// Parses the text by the rule of the type.
-            ///
-            /// # Errors
-            /// The rule that the text breaks.
+            /// Validates `text` against the naming rule of this type.
             pub fn parse(text: &str) -> Result<Self, NameError> {
                 let fits: fn(&str) -> bool = $fits;
                 if fits(text) { Ok(Self(text.into())) } else { Err(NameError::$error) }
             }
 
-            /// The text.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -114,7 +99,7 @@ macro_rules! text_id {
             }
         }
 
-        // Names are customer data: a log line shows that there was one, not which.
+        // Names are customer data and must not appear in logs.
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(f, concat!(stringify!($name), "({} chars)"), self.0.len())
@@ -124,24 +109,24 @@ macro_rules! text_id {
 }
 
 text_id!(
-    /// A region of the cluster's configuration, as in the credential scope of a signature.
+    /// A region configured for the cluster, as it appears in the credential scope of a signature.
     Region, Region,
     |t| !t.is_empty() && t.len() <= 128
         && t.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
 );
 text_id!(
-    /// A secret's name: 1 to 512 of `A-Za-z0-9/_+=.@-!`, case-sensitive.
+    /// A case-sensitive secret name: 1 to 512 characters from `A-Za-z0-9/_+=.@-!`.
     SecretName, SecretName,
     |t| (1..=limits::SECRET_NAME_CHARS).contains(&t.len())
         && t.bytes().all(|b| b.is_ascii_alphanumeric() || b"/_+=.@-!".contains(&b))
 );
 text_id!(
-    /// A version of a secret: the ClientRequestToken of the request that made it, verbatim.
+    /// A secret version ID: the verbatim ClientRequestToken of the request that created the version.
     VersionId, VersionId,
     |t| limits::CLIENT_REQUEST_TOKEN_CHARS.contains(&t.chars().count())
 );
 text_id!(
-    /// A name of a key: `alias/` and `A-Za-z0-9/_-`, at most 256 characters, case-sensitive.
+    /// A case-sensitive key alias: `alias/` followed by `A-Za-z0-9/_-`, at most 256 characters in total.
     AliasName, AliasName,
     |t| t.len() <= limits::ALIAS_NAME_CHARS
         && t.strip_prefix("alias/").is_some_and(|name| {
@@ -150,16 +135,15 @@ text_id!(
 );
 
 impl AliasName {
-    /// Returns whether only the service itself may give the name: `alias/aws/...`.
+    /// Returns whether the alias is in `alias/aws/`, which is reserved for the service.
     pub fn is_reserved(&self) -> bool {
         self.0.starts_with("alias/aws/")
     }
 }
 
-/// The (account, region) pair inside which names are unique.
+/// The (account, region) pair within which names are unique.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Namespace {
-    /// The account that owns the secrets.
     pub account: AccountId,
     /// The region that the request was signed for.
     pub region: Region,
@@ -169,40 +153,38 @@ pub struct Namespace {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SecretArn(Arc<str>);
 
-/// Characters of the random suffix of an ARN, without its hyphen.
+/// Length of an ARN's random suffix, excluding the hyphen.
 pub const ARN_SUFFIX_CHARS: usize = 6;
 
 impl SecretArn {
-    /// Builds the ARN of a new secret; `suffix` is six of `A-Za-z0-9`, drawn by the caller.
+    /// Builds the ARN of a new secret. The caller generates `suffix`: six characters from `A-Za-z0-9`.
     pub fn new(namespace: &Namespace, name: &SecretName, suffix: &str) -> Self {
         debug_assert_eq!(suffix.len(), ARN_SUFFIX_CHARS);
         let Namespace { account, region } = namespace;
         Self(format!("arn:aws:secretsmanager:{region}:{account}:secret:{name}-{suffix}").into())
     }
 
-    /// Takes back an ARN that this system wrote.
+    /// Wraps an ARN that Conclave stored earlier, without validating it.
     pub fn from_stored(text: &str) -> Self {
         Self(text.into())
     }
 
-    /// The text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The account and the region that it names.
+    /// Returns the account and region in the ARN.
     pub fn namespace(&self) -> Option<Namespace> {
         let mut parts = self.0.splitn(6, ':').skip(3);
         let (region, account) = (parts.next()?, parts.next()?);
         Some(Namespace { account: account.parse().ok()?, region: Region::parse(region).ok()? })
     }
 
-    /// The account that it names.
     pub fn account(&self) -> Option<AccountId> {
         self.0.split(':').nth(4)?.parse().ok()
     }
 
-    /// The random end, without its hyphen.
+    /// Returns the random suffix, excluding the hyphen.
     pub fn suffix(&self) -> &str {
         let start = self.0.len().saturating_sub(ARN_SUFFIX_CHARS);
         self.0.get(start..).unwrap_or_default()
@@ -221,24 +203,24 @@ impl fmt::Debug for SecretArn {
     }
 }
 
-/// The secret that a request's `SecretId` asks for, before it is looked up.
+/// The parsed `SecretId` parameter of a request, before lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecretId {
-    /// The secret of exactly this name in the request's namespace.
+    /// An exact name in the request's namespace.
     Name(SecretName),
-    /// The secret of exactly this ARN, its suffix included: of any account, in the request's region.
+    /// A full ARN, including the suffix, in the request's region and any account.
     Arn(SecretArn),
-    /// An ARN of the right form that no secret can have: it has another region or service, no name, or another
-    /// account's secret without the suffix. A caller that was let in knows the suffix.
+    /// An ARN that cannot match any secret: it has another region or service, no name, or refers to another account's
+    /// secret without the suffix. A caller that was granted cross-account access knows the suffix.
     Nowhere,
 }
 
 impl SecretId {
-    /// Reads a `SecretId` by AWS's rule: an ARN that ends in a hyphen and six letters or digits is a full
-    /// ARN and never tried as a name; without such an end it is the ARN without its suffix.
+    /// Parses a `SecretId` as AWS does. An ARN that ends in a hyphen and six alphanumeric characters is a full ARN and
+    /// is never tried as a name. Any other ARN is a partial ARN, without the suffix.
     ///
     /// # Errors
-    /// [`NameError::SecretName`] for a name with a character that no name has.
+    /// [`NameError::SecretName`] if `text` is neither an ARN nor a valid name.
     pub fn parse(text: &str, namespace: &Namespace) -> Result<Self, NameError> {
         if !text.starts_with("arn:") {
             return SecretName::parse(text).map(Self::Name);
@@ -269,24 +251,21 @@ fn has_arn_suffix(tail: &str) -> bool {
     bytes[hyphen] == b'-' && bytes[hyphen + 1..].iter().all(u8::is_ascii_alphanumeric)
 }
 
-/// A staging label. The three that AWS moves by itself need no allocation.
+/// A staging label. The three labels that AWS manages need no allocation.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum StagingLabel {
-    /// `AWSCURRENT`: what GetSecretValue returns.
+    /// `AWSCURRENT`: the version that GetSecretValue returns by default.
     Current,
-    /// `AWSPENDING`: the version that a rotation is making.
+    /// `AWSPENDING`: the version that a rotation is creating.
     Pending,
-    /// `AWSPREVIOUS`: the last current version.
+    /// `AWSPREVIOUS`: the previous current version.
     Previous,
-    /// A label of the customer.
+    /// A user-defined label.
     Custom(Arc<str>),
 }
 
 impl StagingLabel {
     /// Parses a label of 1 to 256 characters.
-    ///
-    /// # Errors
-    /// [`NameError::StagingLabel`] for another length.
     pub fn parse(text: &str) -> Result<Self, NameError> {
         match text {
             "AWSCURRENT" => Ok(Self::Current),
@@ -297,12 +276,11 @@ impl StagingLabel {
         }
     }
 
-    /// Returns whether the label is one of the three that AWS gives a meaning.
+    /// Returns whether this is one of the three labels that AWS defines.
     pub const fn is_of_aws(&self) -> bool {
         !matches!(self, Self::Custom(_))
     }
 
-    /// The label's text.
     pub fn as_str(&self) -> &str {
         match self {
             Self::Current => "AWSCURRENT",
@@ -328,12 +306,11 @@ impl fmt::Debug for StagingLabel {
     }
 }
 
-/// A tag of a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Tag {
     /// 1 to 128 characters, case-sensitive.
     pub key: Arc<str>,
-    /// Up to 256 characters; absent in the request is empty here.
+    /// Up to 256 characters. Empty if the request omitted it.
     pub value: Arc<str>,
 }
 
@@ -343,12 +320,12 @@ impl fmt::Debug for Tag {
     }
 }
 
-/// The kind of a value, `SecretString` or `SecretBinary`; equal bytes of two kinds are different values.
+/// Whether a value is a `SecretString` or a `SecretBinary`. Values of different kinds differ even if their bytes are
+/// equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ValueKind {
-    /// UTF-8 text.
     String,
-    /// Bytes, base64 on the AWS wire.
+    /// Raw bytes, base64-encoded in the AWS protocol.
     Binary,
 }
 

@@ -1,11 +1,11 @@
-//! The reader of PEM files (RFC 7468), shared by the nodes, the command and the client.
+//! PEM (RFC 7468) parsing, shared by the server, the CLI and the client library.
 //!
 //! TLS libraries skip every line that is not exactly a BEGIN line, so a bundle silently loses a certificate that is
 //! indented, follows a byte-order mark or shares a line with the previous one. This module finds the blocks and returns
 //! them in canonical form for those libraries to decode. PEM is ASCII, so dropping all other bytes also handles UTF-16
 //! and files that were concatenated from several encodings.
 //!
-//! No error quotes the input, which may contain a private key.
+//! Errors never quote the input, which may contain a private key.
 
 use zeroize::Zeroizing;
 
@@ -17,28 +17,25 @@ const DASHES: &str = "-----";
 const LINE_CHARS: usize = 64;
 const CERTIFICATE: &str = "CERTIFICATE";
 const PRIVATE_KEYS: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
-/// The DER tags that tell the binary formats apart.
+/// DER tags that distinguish the binary formats.
 const INTEGER: u8 = 0x02;
 const OBJECT_ID: u8 = 0x06;
 const SEQUENCE: u8 = 0x30;
 
-/// The reason why a file cannot be used as PEM. Numbers are line numbers.
+/// Why a file is not usable as PEM. Numeric fields are line numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PemError {
-    /// The file has only whitespace.
+    /// The file contains only whitespace.
     #[error("it is empty")]
     Empty,
-    /// The file has no PEM block.
     #[error("it is not PEM: it has no `-----BEGIN` line")]
     NoBlock,
-    /// The file is in a binary format.
     #[error(transparent)]
     Binary(BinaryFormat),
-    /// A block has other content than expected. The text describes it, and how to convert it.
+    /// A block has an unexpected type. The string describes the block and how to convert it.
     #[error("line {0} starts {1}")]
     OtherContent(usize, &'static str),
-    /// A block without its END line.
     #[error("the END line is missing for the block that starts in line {0}")]
     MissingEnd(usize),
     /// A BEGIN or END line that belongs to no block.
@@ -47,7 +44,6 @@ pub enum PemError {
     /// A block on a single line.
     #[error("the line breaks are missing in line {0}, or are written as \\n")]
     SingleLine(usize),
-    /// A character that base64 does not have.
     #[error("line {0} is not valid base64")]
     Base64(usize),
     /// A block that is shorter than its DER header says.
@@ -136,7 +132,7 @@ pub fn private_key(file: &[u8]) -> Result<Zeroizing<String>, PemError> {
     Err(scan.why_missing(file, &text))
 }
 
-/// The ASCII characters of a file, with LF for each line break.
+/// Extracts the ASCII characters of a file and normalizes line breaks to LF.
 fn ascii(file: &[u8]) -> Zeroizing<String> {
     let mut text = Zeroizing::new(String::with_capacity(file.len()));
     let mut previous = 0;
@@ -151,7 +147,6 @@ fn ascii(file: &[u8]) -> Zeroizing<String> {
     text
 }
 
-/// The blocks of a file.
 struct Scan<'a> {
     blocks: Vec<Block<'a>>,
     stray_boundary: Option<PemError>,
@@ -160,7 +155,7 @@ struct Scan<'a> {
 struct Block<'a> {
     label: &'a str,
     body: &'a str,
-    /// The number of the BEGIN line.
+    /// Line number of the BEGIN line.
     line: usize,
 }
 
@@ -180,7 +175,7 @@ impl<'a> Scan<'a> {
         Ok(scan)
     }
 
-    /// Looks for the remains of a block in the text between two blocks, which starts in line `first`.
+    /// Looks for stray BEGIN or END lines in the text between two blocks, which starts on line `first`.
     fn check_gap(&mut self, gap: &str, first: usize) {
         let is_boundary = |line: &str| {
             let has_label = line.contains(CERTIFICATE) || line.contains("PRIVATE KEY");
@@ -231,7 +226,7 @@ impl<'a> Block<'a> {
         self.label == "ENCRYPTED PRIVATE KEY" || self.body.contains(",ENCRYPTED")
     }
 
-    /// The block without indentation, in lines of 64 characters.
+    /// Returns the block without indentation, wrapped at 64 characters.
     fn canonical(&self) -> Result<String, PemError> {
         let Self { label, body, line } = *self;
         if let Some(at) = body.find(|c: char| !(c.is_ascii_alphanumeric() || c.is_whitespace() || "+/=".contains(c))) {
@@ -241,7 +236,7 @@ impl<'a> Block<'a> {
         if is_truncated(digits().filter(|c| *c != '=')) {
             return Err(PemError::Truncated(line));
         }
-        // Large enough from the start, so that no part of a key is left in a freed allocation.
+        // Preallocate, so that no reallocation leaves part of a key in freed memory.
         let mut pem = String::with_capacity(2 * (BEGIN.len() + label.len() + DASHES.len() + body.len() + 1));
         pem.extend([BEGIN, label, DASHES]);
         for (index, digit) in digits().enumerate() {
@@ -254,7 +249,7 @@ impl<'a> Block<'a> {
         Ok(pem)
     }
 
-    /// The error for this block in a file that should have had another one.
+    /// Returns the error to report if this block appears in place of the expected one.
     fn unexpected(&self) -> PemError {
         let content = match self.label {
             _ if self.is_encrypted() => "an encrypted private key: decrypt it with `openssl pkey -in FILE`",

@@ -1,35 +1,34 @@
-//! Bytes that must not be printed, cloned by accident, or left in memory.
+//! Wrappers for secret bytes that must not be printed, cloned by accident or left in memory.
 
 use std::fmt;
 
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-/// A customer's value in the clear. It is zeroed when dropped and prints its length only.
+/// A plaintext secret value. It is zeroized on drop, and `Debug` prints only its length.
 pub struct Plaintext(Zeroizing<Box<[u8]>>);
 
 impl Plaintext {
-    /// Takes ownership of `bytes`; the vector's spare capacity is given back first.
+    /// Takes ownership of `bytes`, releasing the vector's spare capacity first.
     pub fn new(bytes: Vec<u8>) -> Self {
         Self(Zeroizing::new(bytes.into_boxed_slice()))
     }
 
-    /// Copies `bytes` into one exact allocation, so that no network buffer stays pinned.
+    /// Copies `bytes` into an exactly sized allocation, so that no network buffer is kept alive.
     pub fn copy_from(bytes: &[u8]) -> Self {
         Self(Zeroizing::new(Box::from(bytes)))
     }
 
-    /// The bytes, for sealing or for the answer to an authorized caller.
+    /// Returns the bytes, for encryption or for a response to an authorized caller.
     pub fn expose_secret(&self) -> &[u8] {
         &self.0
     }
 
-    /// The number of bytes, which is not itself a secret.
+    /// Returns the length in bytes, which is not considered secret.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Returns whether there are no bytes.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -41,7 +40,8 @@ impl fmt::Debug for Plaintext {
     }
 }
 
-/// A 32-byte key or MAC key: boxed where it is born, zeroed when dropped, printed by name only.
+/// A 32-byte encryption or MAC key. It is boxed from creation and zeroized on drop, and `Debug` prints only the type
+/// name.
 pub struct SecretBytes(Box<Zeroizing<[u8; 32]>>);
 
 impl SecretBytes {
@@ -52,17 +52,13 @@ impl SecretBytes {
         Self(boxed)
     }
 
-    /// Lets `fill` write the key in place, so that no copy of it is left on the stack.
-    ///
-    /// # Errors
-    /// Whatever `fill` answers.
+    /// Creates a key by calling `fill` on its heap allocation, so that no copy is left on the stack.
     pub fn born<E>(fill: impl FnOnce(&mut [u8; 32]) -> Result<(), E>) -> Result<Self, E> {
         let mut boxed = Box::new(Zeroizing::new([0u8; 32]));
         fill(&mut boxed)?;
         Ok(Self(boxed))
     }
 
-    /// The key itself.
     pub fn expose_secret(&self) -> &[u8; 32] {
         &self.0
     }

@@ -7,49 +7,40 @@ use std::sync::Arc;
 
 use crate::{AccountId, IamPath, RoleName, SessionName, UniqueId, UserName};
 
-/// The authenticated caller of a request, the same for every front.
+/// The authenticated caller of a request, independent of the API that it used.
 ///
-/// Two principals are the same if their ids are. A renamed user stays the same principal, and a new user of the same
-/// name is another one.
+/// Principals are compared by ID. A renamed user remains the same principal, and a new user with the same name is a
+/// different one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Principal {
-    /// The account itself.
+    /// The account's root user.
     Root(AccountId),
-    /// The cluster: bootstrap and background work of the leader.
+    /// The cluster itself, during bootstrap and the leader's background work.
     System,
-    /// A user.
     User(Arc<UserPrincipal>),
-    /// A role in use.
+    /// An assumed-role session.
     Session(Arc<SessionPrincipal>),
 }
 
-/// A user, as he was called when he was authenticated.
+/// An IAM user, with its name and path at the time of authentication.
 #[derive(Clone)]
 pub struct UserPrincipal {
-    /// The account.
     pub account: AccountId,
-    /// A user, by the name at the time of authentication.
     pub id: UniqueId,
-    /// The user's path.
     pub path: IamPath,
-    /// The user's name.
     pub name: UserName,
 }
 
-/// A session of a role.
+/// An assumed-role session.
 #[derive(Clone)]
 pub struct SessionPrincipal {
-    /// The account.
     pub account: AccountId,
-    /// The role's id.
     pub role: UniqueId,
-    /// The role's path, which the session's ARN lacks.
+    /// Kept separately because the session ARN does not include it.
     pub role_path: IamPath,
-    /// The role's name.
     pub role_name: RoleName,
-    /// The name of the session.
     pub session: SessionName,
-    /// The managed policies that limit the session, which decisions for it rest on too.
+    /// The managed session policies, on which authorization decisions for the session also depend.
     pub policies: Vec<UniqueId>,
 }
 
@@ -64,7 +55,7 @@ impl SessionPrincipal {
         (self.account, self.role, self.session.as_str())
     }
 
-    /// The ARN of the role itself.
+    /// Returns the ARN of the role, as opposed to that of the session.
     pub fn role_arn(&self) -> String {
         let Self { account, role_path, role_name, .. } = self;
         format!("arn:aws:iam::{account}:role{role_path}{role_name}")
@@ -118,7 +109,7 @@ impl fmt::Debug for SessionPrincipal {
 }
 
 impl Principal {
-    /// The ARN that policies and audit records name, with AWS's form for the root user.
+    /// Returns the ARN used in policies and audit records, in AWS's format for the root user.
     pub fn arn(&self) -> String {
         match self {
             Self::Root(account) => format!("arn:aws:iam::{account}:root"),
@@ -131,7 +122,7 @@ impl Principal {
         }
     }
 
-    /// The account that the principal belongs to, if it has one.
+    /// Returns the principal's account, or `None` for the system principal.
     pub fn account(&self) -> Option<AccountId> {
         match self {
             Self::Root(account) => Some(*account),
@@ -141,7 +132,7 @@ impl Principal {
         }
     }
 
-    /// The id of the user, or of the role in use.
+    /// Returns the ID of the user or of the assumed role.
     pub fn unique_id(&self) -> Option<UniqueId> {
         match self {
             Self::Root(_) | Self::System => None,
@@ -157,18 +148,17 @@ impl fmt::Display for Principal {
     }
 }
 
-/// The public half of an access key: 4 to 128 letters and digits.
+/// The public part of an access key: 4 to 128 alphanumeric characters.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccessKeyId(Arc<str>);
 
 impl AccessKeyId {
-    /// Parses an access key id; `None` when its length or a character is outside the rule.
+    /// Returns `None` if `text` has an invalid length or character.
     pub fn parse(text: &str) -> Option<Self> {
         let fits = (4..=128).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_alphanumeric());
         fits.then(|| Self(text.into()))
     }
 
-    /// The id as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

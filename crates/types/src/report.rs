@@ -1,11 +1,11 @@
 //! Error reporting that the server and the command line share.
 
-/// The command line or the configuration is wrong; nothing was tried.
+/// An invalid command line or configuration. Nothing was attempted.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Usage(pub String);
 
-/// An error with its causes, for a text that has no other place for them.
+/// Formats an error and its sources as one line.
 pub fn with_causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -1,26 +1,25 @@
-//! The steps of a secret's rotation, which the state remembers and rotators carry out.
+//! The steps of a secret rotation, which the replicated state tracks and rotators execute.
 
-/// The hidden command that a built-in rotator carries out a step in.
+/// Hidden subcommand that runs one step of a built-in rotator in a child process.
 pub const ROTATOR_HELPER: &str = "rotator-helper";
 
-/// The steps of a rotation, in their order.
+/// A rotation step. Variants are in execution order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RotationStep {
-    /// Makes the new value, as AWSPENDING.
+    /// Creates the new value and labels it AWSPENDING.
     CreateSecret,
-    /// Has the service behind the secret take it.
+    /// Sets the new value in the target service.
     SetSecret,
-    /// Tries it there.
+    /// Tests the new value against the target service.
     TestSecret,
-    /// Makes it AWSCURRENT.
+    /// Labels the new value AWSCURRENT.
     FinishSecret,
 }
 
 impl RotationStep {
-    /// All of them.
     pub const ALL: [Self; 4] = [Self::CreateSecret, Self::SetSecret, Self::TestSecret, Self::FinishSecret];
 
-    /// The name that rotation functions are called with.
+    /// Returns the step name that is passed to rotation functions.
     pub const fn name(self) -> &'static str {
         match self {
             Self::CreateSecret => "createSecret",
@@ -30,7 +29,6 @@ impl RotationStep {
         }
     }
 
-    /// The step after this one.
     pub const fn next(self) -> Option<Self> {
         match self {
             Self::CreateSecret => Some(Self::SetSecret),

@@ -1,8 +1,8 @@
-//! Values in commands that people paste into a shell.
+//! Shell quoting for commands that users copy and paste.
 
 use std::path::Path;
 
-/// A value as a POSIX shell reads it back; plain where it can be.
+/// Quotes `value` for a POSIX shell, unless it needs no quoting.
 pub fn quoted(value: &str) -> String {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_./:,+=@".contains(&b);
     if !value.is_empty() && value.bytes().all(plain) {

@@ -6,16 +6,16 @@ use crate::pem::BinaryFormat;
 
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// The reason why bytes are not text. It never quotes them.
+/// Why a file is not valid text. It never quotes the file's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
-    /// Invalid UTF-8 in this line.
+    /// Invalid UTF-8 on the given line.
     #[error("line {0} is not UTF-8: save the file as UTF-8")]
     Encoding(usize),
     /// Invalid UTF-16 after a UTF-16 byte-order mark.
     #[error("it has a UTF-16 byte-order mark but is not valid UTF-16: save the file as UTF-8")]
     BrokenUtf16,
-    /// A NUL character in this line.
+    /// A NUL character on the given line.
     #[error("line {0} has a NUL character, as UTF-16 without a byte-order mark has: save the file as UTF-8")]
     Nul(usize),
     /// A certificate or key in a binary encoding.
@@ -23,10 +23,7 @@ pub enum NotText {
     Binary(BinaryFormat),
 }
 
-/// Decodes the content of a file and removes its byte-order mark. Buffers that are not returned are zeroed.
-///
-/// # Errors
-/// [`NotText`].
+/// Decodes the content of a file and removes its byte-order mark. Buffers that are not returned are zeroized.
 pub fn decode(mut bytes: Vec<u8>) -> Result<String, NotText> {
     let binary = BinaryFormat::detect(&bytes);
     let decoded = match bytes.as_slice() {
@@ -59,7 +56,7 @@ fn of_utf8(bytes: Vec<u8>) -> Result<String, NotText> {
 
 fn of_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     let (units, []) = bytes.as_chunks::<2>() else { return Err(NotText::BrokenUtf16) };
-    // A unit takes three bytes at most.
+    // A UTF-16 code unit needs at most three bytes in UTF-8.
     let mut text = String::with_capacity(3 * units.len());
     for c in char::decode_utf16(units.iter().copied().map(unit)) {
         let Ok(c) = c else {
@@ -71,7 +68,7 @@ fn of_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     Ok(text)
 }
 
-/// The number of the line that has the byte at `at`, from 1.
+/// Returns the 1-based line number of the byte at offset `at`.
 pub(crate) fn line_of(text: &[u8], at: usize) -> usize {
     1 + text.iter().take(at).filter(|byte| **byte == b'\n').count()
 }

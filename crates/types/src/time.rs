@@ -1,49 +1,47 @@
-//! Log time: milliseconds since the Unix epoch.
+//! Timestamps in the replicated log: milliseconds since the Unix epoch.
 
 use std::time::Duration;
 
-/// A moment in milliseconds since 1970-01-01T00:00:00Z, as stamped by the leader.
+/// Milliseconds since 1970-01-01T00:00:00Z, as assigned by the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(u64);
 
 const MS_PER_DAY: u64 = 86_400_000;
 
 impl Timestamp {
-    /// The epoch itself, which is before every stamp.
+    /// The Unix epoch, which precedes every assigned timestamp.
     pub const ZERO: Self = Self(0);
 
-    /// Makes a timestamp from milliseconds since the epoch.
     pub const fn from_millis(ms: u64) -> Self {
         Self(ms)
     }
 
-    /// Milliseconds since the epoch.
     pub const fn as_millis(self) -> u64 {
         self.0
     }
 
-    /// The moment `days` whole days later; saturates at the end of time.
+    /// Adds `days`, saturating on overflow.
     pub const fn plus_days(self, days: u32) -> Self {
         Self(self.0.saturating_add(days as u64 * MS_PER_DAY))
     }
 
-    /// The moment `duration` later, in whole milliseconds; saturates.
+    /// Adds `duration`, truncated to milliseconds and saturating on overflow.
     pub fn plus(self, duration: Duration) -> Self {
         let ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         Self(self.0.saturating_add(ms))
     }
 
-    /// The time from `earlier` to this moment, zero when `earlier` is later.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 
-    /// The next representable moment.
+    /// Returns the next representable timestamp.
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// 00:00:00 UTC of this moment's day, the resolution of `LastAccessedDate`.
+    /// Truncates to 00:00:00 UTC, the resolution of `LastAccessedDate`.
     pub const fn start_of_day(self) -> Self {
         Self(self.0 - self.0 % MS_PER_DAY)
     }

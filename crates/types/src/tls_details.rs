@@ -1,16 +1,16 @@
-//! The TLS of a client's connection, for the records of its requests.
+//! TLS parameters of a client connection, for audit records.
 
-/// Version and cipher suite of a connection, by their numbers at IANA.
+/// The protocol version and cipher suite of a connection, as IANA code points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TlsDetails {
-    /// The version, `0x0304` for TLS 1.3.
+    /// For example `0x0304` for TLS 1.3.
     pub version: u16,
-    /// The cipher suite, `0x1301` for `TLS_AES_128_GCM_SHA256`.
+    /// For example `0x1301` for `TLS_AES_128_GCM_SHA256`.
     pub cipher_suite: u16,
 }
 
 impl TlsDetails {
-    /// The version as CloudTrail writes it; `None` for one that no node has.
+    /// Returns the version as CloudTrail spells it, or `None` if Conclave does not support it.
     pub const fn version_name(self) -> Option<&'static str> {
         match self.version {
             0x0303 => Some("TLSv1.2"),
@@ -19,7 +19,7 @@ impl TlsDetails {
         }
     }
 
-    /// The cipher suite by its name at IANA; `None` for one that no node has.
+    /// Returns the IANA name of the cipher suite, or `None` if Conclave does not support it.
     pub const fn cipher_suite_name(self) -> Option<&'static str> {
         match self.cipher_suite {
             0x1301 => Some("TLS_AES_128_GCM_SHA256"),

@@ -1,27 +1,26 @@
-//! The protection of a connection to a database, by the names of PostgreSQL's `sslmode`.
+//! TLS modes for database connections, named after PostgreSQL's `sslmode`.
 
 use std::fmt;
 
-/// The TLS that a connection to a database must have. A later mode demands more than the ones before it.
+/// The TLS requirement for a database connection. Variants are ordered from weakest to strictest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TlsMode {
     /// No TLS.
     Disable,
-    /// TLS, unless the server itself says that it has none.
+    /// TLS, unless the server reports that it does not support it.
     Prefer,
-    /// TLS, with any certificate.
+    /// TLS without certificate verification.
     Require,
-    /// TLS, with a certificate of a known authority.
+    /// TLS with a certificate from a trusted CA.
     VerifyCa,
-    /// TLS, with a certificate of a known authority for the host that is connected to.
+    /// TLS with a certificate from a trusted CA that matches the host name.
     VerifyFull,
 }
 
 impl TlsMode {
-    /// All modes, the weakest first.
+    /// All modes, weakest first.
     pub const ALL: [Self; 5] = [Self::Disable, Self::Prefer, Self::Require, Self::VerifyCa, Self::VerifyFull];
 
-    /// The mode's name.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Disable => "disable",
@@ -32,7 +31,6 @@ impl TlsMode {
         }
     }
 
-    /// The mode of that name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|mode| mode.name() == name)
     }

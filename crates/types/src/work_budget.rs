@@ -1,52 +1,50 @@
-//! The work that one request may be, counted in steps.
+//! The per-request CPU budget, counted in steps.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::limits;
 
-/// The steps that a request has left. A step is the work of about a nanosecond.
+/// The remaining work budget of a request. One step is roughly a nanosecond of work.
 ///
-/// Code whose work grows with the things that callers have made takes its steps from here: filters, searches, sorting
-/// and policies. Steps are counted instead of time, so that the same request ends in the same way on every machine.
+/// Code whose cost grows with user-created data charges this budget: filters, searches, sorting and policy evaluation.
+/// Counting steps instead of time gives a request the same outcome on every machine.
 #[derive(Debug)]
 pub struct Steps {
     left: AtomicU64,
-    /// The steps that are left when the current turn is over.
+    /// The value of `left` at which the current turn (time slice) ends.
     turn_ends_at: AtomicU64,
 }
 
 impl Default for Steps {
-    /// The steps of one request.
     fn default() -> Self {
         Self::new(limits::REQUEST_STEPS)
     }
 }
 
 impl Steps {
-    /// A budget of so many steps, at the beginning of a turn.
+    /// Creates a budget of `steps`, at the start of a turn.
     pub const fn new(steps: u64) -> Self {
         let turn_ends_at = steps.saturating_sub(limits::STEPS_PER_TURN);
         Self { left: AtomicU64::new(steps), turn_ends_at: AtomicU64::new(turn_ends_at) }
     }
 
-    /// Takes steps, or all that are left.
+    /// Consumes `steps`, saturating at zero.
     ///
-    /// One task works on a request, so two that take at once need not be told apart.
+    /// A request runs on a single task, so this need not be an atomic read-modify-write.
     pub fn take(&self, steps: u64) {
         self.left.store(self.left().saturating_sub(steps), Ordering::Relaxed);
     }
 
-    /// The steps that are left.
     pub fn left(&self) -> u64 {
         self.left.load(Ordering::Relaxed)
     }
 
-    /// Returns whether no steps are left: the request is more work than one request may be.
+    /// Returns whether the request has exhausted its budget.
     pub fn are_spent(&self) -> bool {
         self.left() == 0
     }
 
-    /// Returns whether the request has worked for a whole turn. If it has, the next turn begins.
+    /// Returns whether the request has used up its current turn and, if so, starts the next one.
     pub fn end_turn(&self) -> bool {
         let left = self.left();
         let is_over = left <= self.turn_ends_at.load(Ordering::Relaxed);

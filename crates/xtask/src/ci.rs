@@ -1,4 +1,4 @@
-//! `cargo xtask ci`: the tests and every gate.
+//! `cargo xtask ci`: runs the tests and all checks.
 
 use std::path::Path;
 
@@ -9,11 +9,11 @@ use crate::script_lints;
 use crate::step::{Step, both, exists, root, say, target};
 use crate::test::{self, Compiler, TestArgs};
 
-/// Versions that conda-forge has. From 0.20 on, cargo-deny wants `--config` before `check`.
+/// Versions available on conda-forge. From 0.20, cargo-deny requires `--config` before `check`.
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_MACHETE: &str = "0.9.1";
 
-/// Runs all of it. The build runs clippy and rustdoc. The other gates run while the tests leave processors idle.
+/// Runs CI. Clippy and rustdoc run as part of the build; the other checks use CPU time that the tests leave idle.
 pub(crate) fn run() -> Result<()> {
     let target = target()?;
     let before = changes()?;
@@ -30,7 +30,7 @@ pub(crate) fn run() -> Result<()> {
     say("ci: all passed")
 }
 
-/// Runs the gates in the background.
+/// Runs the format, script and dependency checks at idle priority.
 fn gates(target: &Path) -> Result<()> {
     Step::cargo("format").args(["fmt", "--all", "--check"]).run_in_background()?;
     script_lints::lint(target)?;
@@ -52,7 +52,7 @@ fn denied_dependencies(target: &Path) -> Result<()> {
             .run_in_background()
     };
     check(&["bans", "licenses", "sources"])?;
-    // The database of advisories comes from outside; where it was fetched before, it is used.
+    // The advisory database needs network access, so use it only if it has already been fetched.
     let home = std::env::var_os("CARGO_HOME").map_or_else(|| Path::new("").to_owned(), Into::into);
     let databases = [home.join("advisory-db"), home.join("advisory-dbs")];
     if databases.iter().any(|database| database.is_dir()) {
@@ -61,7 +61,7 @@ fn denied_dependencies(target: &Path) -> Result<()> {
     say("dependencies: SKIPPED advisories: their database is not on this machine (`cargo deny fetch db`)")
 }
 
-/// The changes that git sees; empty in a clean clone, and where there is no git.
+/// Returns `git status --porcelain`, which is empty in a clean clone, or an empty string if git is not installed.
 fn changes() -> Result<String> {
     if !exists("git", "--version") {
         return Ok(String::new());

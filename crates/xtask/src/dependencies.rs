@@ -1,6 +1,6 @@
-//! The arrows between our crates, and who may name the libraries that are confined to a few.
+//! Checks the dependencies between workspace crates, and confines some libraries to specific crates.
 //!
-//! Arrows of tests and build scripts are not looked at: a test may use what it likes.
+//! Dev-dependencies are not checked: tests may use anything.
 
 use std::collections::BTreeSet;
 
@@ -8,8 +8,8 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 
 use crate::step::root;
 
-/// The crates that each crate may use. `types` and `tasks` may be used everywhere; crates of [`FREE`] may
-/// use everything.
+/// The crates that each crate may depend on. Every crate may use `types` and `tasks`, and the crates in [`FREE`] may
+/// use anything.
 const TABLE: &[(&str, &[&str])] = &[
     ("types", &[]),
     ("api", &[]),
@@ -89,10 +89,10 @@ const TABLE: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The composition root, and what is for tests and developers.
+/// The composition root, and the crates for tests and development.
 const FREE: &[&str] = &["bench", "conclave", "testkit", "xtask", "tests"];
 
-/// Libraries that only some of our crates may name.
+/// Libraries, and the only crates that may depend on them directly.
 const CONFINED: &[(&str, &[&str])] = &[
     ("openraft", &["consensus"]),
     ("sled", &["storage"]),
@@ -104,7 +104,7 @@ fn metadata() -> Metadata {
     MetadataCommand::new().current_dir(root()).no_deps().exec().unwrap()
 }
 
-/// The names of what a package is built with.
+/// Returns the names of a package's dependencies, excluding dev-dependencies.
 fn named(package: &Package) -> impl Iterator<Item = &str> {
     let built = package.dependencies.iter().filter(|dependency| dependency.kind != DependencyKind::Development);
     built.map(|dependency| dependency.name.as_str())

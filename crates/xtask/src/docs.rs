@@ -1,4 +1,4 @@
-//! Paths and links in the README files: each leads somewhere.
+//! Checks that paths and links in the documentation resolve.
 
 use std::fs;
 use std::path::Path;
@@ -10,14 +10,14 @@ fn read(page: impl AsRef<Path>) -> String {
     fs::read_to_string(root().join(page)).unwrap()
 }
 
-/// The texts between backticks that are paths of files: they have a slash inside, and only characters of file names.
+/// Returns the code spans that look like relative paths: they contain a slash, and otherwise only file name characters.
 fn paths(text: &str) -> Vec<&str> {
     let is_of_path = |character: char| character.is_ascii_alphanumeric() || "/._-".contains(character);
     let is_path = |code: &&str| code.contains('/') && !code.starts_with('/') && code.chars().all(is_of_path);
     text.split('`').skip(1).step_by(2).filter(is_path).collect()
 }
 
-/// The name by which a link finds a heading.
+/// Returns the link anchor of a heading.
 fn anchor(heading: &str) -> String {
     let kept = heading.trim_start_matches('#').trim().chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
     kept.collect::<String>().to_lowercase().replace(' ', "-")

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::step::root;
 
-/// Folders that are not the tree's. In a worktree, `.git` is a file.
+/// Entries that are not part of the source tree. In a worktree, `.git` is a file.
 const NOT_OURS: &[&str] = &[".git", "target"];
 
 fn files(directory: &Path, found: &mut Vec<PathBuf>) {
@@ -24,7 +24,8 @@ fn files(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Tests turn the feature `all-clients` of `proto` on for all crates, so only the build of a release would fail.
+/// Tests enable the `all-clients` feature of `proto` for all crates, so otherwise only a release build would catch
+/// this.
 #[test]
 fn the_product_uses_no_generated_client_that_only_tests_have() {
     let packages = "keys|identity|rotations|audit|monitoring|topics|logs|console";

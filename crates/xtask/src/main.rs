@@ -1,7 +1,7 @@
-//! The commands for developers and CI beside cargo itself: `cargo xtask test`, `ci`, `bench`, `prove`, `previous`, `dist`.
+//! Development and CI tasks: `cargo xtask test`, `ci`, `bench`, `prove`, `previous` and `dist`.
 //!
-//! Everything that is made lies under `target/`; nothing is written to the tree. Each step is printed before it
-//! runs, and the first that fails ends the run by its name.
+//! All output goes under `target/`; the source tree is never modified. Each step is printed before it runs. The first
+//! failure stops the run and is reported with the name of its step.
 
 mod bench;
 mod ci;
@@ -35,17 +35,17 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Provides what the tests need and runs all of them.
+    /// Install the test dependencies and run the tests
     Test(test::TestArgs),
-    /// Runs the tests and every gate.
+    /// Run the tests and all CI checks
     Ci,
-    /// Measures a cluster on this machine, and etcd in the same runs.
+    /// Benchmark a local cluster and compare it with etcd
     Bench(bench::BenchArgs),
-    /// Shows that tests fail when what they promise is broken on purpose.
+    /// Check that the tests detect deliberately broken guarantees
     Prove(prove::ProveArgs),
-    /// Builds the last release, or another revision, for the test that upgrades it.
+    /// Build the last release, or another revision, for the upgrade test
     Previous(previous_release::PreviousArgs),
-    /// Builds the program for other machines, and its package for Debian, in `target/dist`.
+    /// Build the release binary and the Debian package in `target/dist`
     Dist(dist::DistArgs),
 }
 
@@ -61,7 +61,7 @@ fn main() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // A closed stderr must not hide the status.
+            // A closed stderr must not change the exit status.
             let _closed = writeln!(std::io::stderr().lock(), "xtask: FAILED: {error:#}");
             ExitCode::FAILURE
         }

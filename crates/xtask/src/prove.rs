@@ -1,7 +1,7 @@
-//! `cargo xtask prove`: a test that cannot fail shows nothing.
+//! `cargo xtask prove`: checks that the tests of key guarantees can fail.
 //!
-//! Each promise is broken on purpose, in a build of its own with a feature that says so, and its test must see that.
-//! The features are in no default and stay out of release builds.
+//! Each guarantee is broken deliberately by a Cargo feature, in a separate build, and its test must detect the
+//! violation. These features are never on by default and stay out of release builds.
 
 use std::path::{Path, PathBuf};
 
@@ -10,48 +10,48 @@ use clap::{Args, ValueEnum};
 
 use crate::step::{Step, say, target};
 
-/// A build in which linearizable reads are not.
+/// The feature that skips the read barrier, which breaks linearizable reads.
 const WITHOUT_BARRIER: &str = "unsafe-without-read-barrier";
-/// A build that acknowledges before the sync.
+/// The feature that acknowledges writes before they are synced.
 const BEFORE_SYNC: &str = "unsafe-acknowledge-before-sync";
 
-/// The promise of the whole cluster, by the name of its test in `tests`.
+/// The name of the linearizability test in the `tests` package.
 const LINEARIZABILITY_TEST: &str = "every_secret_is_one_copy_while_nodes_die_pause_and_are_cut_off";
-/// The text that the test prints when it has found a violation, and not another failure.
+/// The output that distinguishes a linearizability violation from other test failures.
 const VIOLATION: &str = "NOT LINEARIZABLE";
 /// The test runs two seeds per unit of scale, and stops at the first violation.
 const SCALE: u16 = 5;
 
 #[derive(Debug, Args)]
 pub(crate) struct ProveArgs {
-    /// The proof to run; all of them if left out.
+    /// Check to run (default: all)
     #[arg(value_enum)]
     what: Option<Proof>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Proof {
-    /// The seeded runs find a violation in a cluster without the read barrier.
+    /// Expect a linearizability violation without the read barrier
     Barrier,
-    /// The seeded runs find a violation in a cluster that acknowledges before the sync.
+    /// Expect a linearizability violation when writes are acknowledged before they are synced
     Sync,
 }
 
-/// Runs the proofs that were asked for.
+/// Runs the selected checks.
 pub(crate) fn run(args: &ProveArgs) -> Result<()> {
     let chosen = |proof| args.what.is_none_or(|what| what == proof);
     if chosen(Proof::Barrier) {
         linearizability(&format!("consensus/{WITHOUT_BARRIER}"), None)?;
     }
     if chosen(Proof::Sync) {
-        // A single node that has lost entries which it acknowledged to its leader stays behind for good; that is no
-        // violation.
+        // Kill all nodes. A single node that loses entries it acknowledged to the leader only falls behind permanently,
+        // which is not a violation.
         linearizability(&format!("storage/{BEFORE_SYNC}"), Some("kill-all"))?;
     }
     Ok(())
 }
 
-/// Runs the seeded runs against a binary with `feature`: one of them must find a violation, and nothing else.
+/// Runs the linearizability test against a binary built with `feature`. It must fail, and only with a violation.
 fn linearizability(feature: &str, fault: Option<&str>) -> Result<()> {
     let binary = unsafe_binary(feature, "dev")?;
     let test = Step::cargo("linearizability").args(["test", "--package", "tests", "--locked"]);
@@ -76,8 +76,7 @@ fn linearizability(feature: &str, fault: Option<&str>) -> Result<()> {
     say(format_args!("linearizability: found with {feature}: {VIOLATION}{shown}"))
 }
 
-/// Builds the binary with `feature` beside the others. The usual place keeps the usual binary: a test that is started
-/// meanwhile must not get this one.
+/// Builds the binary with `feature` at a separate path, so that a concurrent test run does not pick it up.
 pub(crate) fn unsafe_binary(feature: &str, profile: &str) -> Result<PathBuf> {
     let directory = target()?.join("prove");
     std::fs::create_dir_all(&directory)?;

@@ -1,7 +1,13 @@
-//! The things that tests need beside cargo: a Python environment with boto3, the AWS CLI, Ansible and grpcio, and a
-//! Node.js one with AWS's SDK, grpc-js and pg, at pinned versions, under `target/`; the AWS CLI 2; Go; strace; libfaketime;
-//! Chromium; SoftHSM; PostgreSQL, PgBouncer, MariaDB, MySQL and MongoDB; SeaweedFS; Prometheus; Terraform; sops; Kubernetes' API server;
-//! a clean Debian; and the privileges to trace, to mount and to change the root directory.
+//! Finds or installs the external dependencies of the tests.
+//!
+//! * Under `target/`, at pinned versions: a Python environment with boto3, the AWS CLI, Ansible and grpcio, and a
+//!   Node.js environment with the AWS SDK, grpc-js and pg.
+//! * Tools: AWS CLI v2, Go, strace, libfaketime, Chromium, SoftHSM, Terraform and sops.
+//! * Servers: PostgreSQL, PgBouncer, MariaDB, MySQL, MongoDB, SeaweedFS, Prometheus and the Kubernetes API server.
+//! * A minimal Debian root file system.
+//!
+//! Missing Debian packages are installed only when running as root on Debian. This module also checks for the
+//! privileges to trace, mount and chroot.
 
 use std::env;
 use std::fs;
@@ -13,23 +19,22 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::step::{Step, exists, root, say};
 
-/// The pinned packages.
 const REQUIREMENTS: &str = "tests/clients/python/requirements.txt";
 
-/// Ansible's collections, at a pinned version. Those for AWS are among them, and PyPI has no package with less.
+/// The pinned Ansible collections. They include the AWS ones, and PyPI has no smaller package that does.
 const COLLECTIONS: &str = "ansible==12.3.0";
 
-/// The pinned packages of JavaScript, and the lock of what they need.
+/// The files that pin the JavaScript packages and their dependencies.
 const PACKAGES: [&str; 3] = ["package.json", "package-lock.json", ".npmrc"];
 const PACKAGES_FOLDER: &str = "tests/clients/javascript";
-/// The places of SoftHSM's library in distributions.
+/// Locations of the SoftHSM library in common distributions.
 const SOFTHSM_LIBRARIES: &[&str] = &[
     "/usr/lib/softhsm/libsofthsm2.so",
     "/usr/lib64/pkcs11/libsofthsm2.so",
     "/usr/lib64/softhsm/libsofthsm2.so",
     "/usr/local/lib/softhsm/libsofthsm2.so",
 ];
-/// Go, and the libraries and generators of gRPC services in it, by their packages in Debian.
+/// Debian packages for Go and its gRPC libraries and code generators.
 const GO_PACKAGES: [&str; 6] = [
     "golang-go",
     "golang-google-grpc-dev",
@@ -38,20 +43,19 @@ const GO_PACKAGES: [&str; 6] = [
     "protoc-gen-go",
     "protoc-gen-go-grpc",
 ];
-/// The places of these libraries.
+/// The import paths of the Go libraries.
 const GO_LIBRARIES: [&str; 3] = ["google.golang.org/grpc", "google.golang.org/protobuf", "github.com/lib/pq"];
-/// PostgreSQL, in its newest line of versions.
+/// The latest major version of PostgreSQL.
 const POSTGRES: CondaPackage = CondaPackage { name: "postgresql=18", folder: "postgres-18", program: "postgres" };
-/// MongoDB's server, in the line of versions that the tests were written for.
+/// The major version of MongoDB that the tests were written for.
 const MONGODB: CondaPackage = CondaPackage { name: "mongodb=8", folder: "mongodb", program: "mongod" };
-/// The AWS CLI in its second line of versions; PyPI has the first one.
+/// AWS CLI v2. PyPI only has v1.
 const AWS_CLI: CondaPackage = CondaPackage { name: "awscli=2", folder: "aws-cli", program: "aws" };
-/// sops, which encrypts files with a KMS key.
 const SOPS: CondaPackage = CondaPackage { name: "go-sops=3", folder: "sops", program: "sops" };
-/// The newest line of MySQL.
+/// The latest major version of MySQL.
 const MYSQL: CondaPackage = CondaPackage { name: "mysql-server=9", folder: "mysql-9", program: "mysqld" };
 
-/// Older versions that people run: `CONCLAVE_TEST_DATABASES=all` repeats the tests of a database with each.
+/// Older versions in common use. `CONCLAVE_TEST_DATABASES=all` repeats the database tests against each.
 pub(crate) const OLDER_DATABASES: [OlderDatabase; 5] = [
     OlderDatabase {
         package: CondaPackage { name: "postgresql=17", folder: "postgres-17", program: "postgres" },
@@ -75,46 +79,41 @@ pub(crate) const OLDER_DATABASES: [OlderDatabase; 5] = [
     },
 ];
 
-/// A program in conda-forge.
 #[derive(Debug)]
 pub(crate) struct CondaPackage {
-    /// The name, and the line of versions.
+    /// The package name with a version constraint.
     name: &'static str,
-    /// The folder under `target/` that it is installed in.
+    /// The installation directory under `target/`.
     folder: &'static str,
-    /// The name of the program itself.
+    /// The name of the executable.
     program: &'static str,
 }
 
-/// A version of a database beside the one that all tests run with.
+/// A database version other than the one that the tests use by default.
 #[derive(Debug)]
 pub(crate) struct OlderDatabase {
-    /// The package.
     pub(crate) package: CondaPackage,
     /// The name of the database in the tools directory. The names of its tests contain this word.
     pub(crate) name: &'static str,
 }
-/// SeaweedFS in conda-forge, an S3-compatible store. Other versions have other options.
+/// SeaweedFS, an S3-compatible store, on conda-forge. Pinned, because its options differ between versions.
 const SEAWEEDFS_PACKAGE: &str = "seaweedfs=4.18";
-/// The names of Terraform and its AWS provider in conda-forge.
+/// The conda-forge packages for Terraform and its AWS provider.
 const TERRAFORM_PACKAGES: [&str; 2] = ["terraform=1", "terraform-provider-aws=6"];
-/// The API server of Kubernetes, its database and its command in conda-forge.
+/// The conda-forge packages for the Kubernetes API server, kubectl and etcd.
 const KUBERNETES_PACKAGES: [&str; 3] = ["kubernetes-server=1", "kubernetes-client=1", "etcd=3"];
-/// The programs of these packages that tests run, each with an argument that it succeeds with.
+/// The binaries that tests run from those packages, each with an argument that makes it exit successfully.
 const KUBERNETES_PROGRAMS: [(&str, &str); 3] =
     [("kube-apiserver", "--version"), ("etcd", "--version"), ("kubectl", "help")];
-/// The oldest Node.js that AWS's SDK runs on.
+/// The minimum Node.js version for the AWS SDK.
 const OLDEST_NODE: u32 = 20;
 
-/// Makes the environment unless it is there with the same pins, and answers its interpreter.
-///
-/// # Errors
-/// When Python, its venv module or a package is missing and cannot be installed.
+/// Returns the interpreter of the Python environment, rebuilding the environment if it is missing or the pins changed.
 pub(crate) fn python(target: &Path) -> Result<PathBuf> {
     let pins = fs::read_to_string(root().join(REQUIREMENTS))? + COLLECTIONS;
     let directory = target.join("python");
     let interpreter = directory.join("bin/python");
-    // Written last: an environment without it was not finished.
+    // The stamp is written last, so an environment without it is incomplete.
     let stamp = directory.join("requirements.txt");
     if fs::read_to_string(&stamp).is_ok_and(|made| made == pins) && exists(&interpreter, "--version") {
         return Ok(interpreter);
@@ -127,7 +126,7 @@ pub(crate) fn python(target: &Path) -> Result<PathBuf> {
     Step::new("python packages", &interpreter)
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--requirement", REQUIREMENTS])
         .run()?;
-    // To compile all of its modules takes a minute, and the tests need a few.
+    // Skip bytecode compilation, which takes a minute, while the tests use only a few modules.
     Step::new("ansible's collections", &interpreter)
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--no-compile"])
         .args([COLLECTIONS])
@@ -136,7 +135,7 @@ pub(crate) fn python(target: &Path) -> Result<PathBuf> {
     Ok(interpreter)
 }
 
-/// Makes an empty environment with the first interpreter that can; on Debian, as root, installs what is missing.
+/// Creates an empty virtual environment with the first interpreter that can, installing Python if necessary.
 fn interpreter_with_venv(directory: &Path) -> Result<&'static str> {
     let make = |base: &'static str| -> Result<bool> {
         if !exists(base, "--version") {
@@ -149,7 +148,7 @@ fn interpreter_with_venv(directory: &Path) -> Result<&'static str> {
         return Ok("python3");
     }
     debian_packages(&["python3", "python3-venv"])?;
-    // Debian's own, should another python3 stand before it on the path.
+    // Fall back to Debian's python3, in case another one precedes it on `PATH`.
     for base in ["python3", "/usr/bin/python3"] {
         if make(base)? {
             return Ok(base);
@@ -158,16 +157,13 @@ fn interpreter_with_venv(directory: &Path) -> Result<&'static str> {
     bail!("python3-venv is installed and still makes no environment")
 }
 
-/// Makes a folder with a link to Node.js and the packages beside it, unless it is there with the same pins, and answers
-/// the link.
-///
-/// # Errors
-/// When Node.js is missing or too old, or a package cannot be installed.
+/// Returns a symlink to Node.js in a directory with the pinned packages. The directory is rebuilt if it is missing or
+/// the pins changed.
 pub(crate) fn javascript(target: &Path) -> Result<PathBuf> {
     let directory = target.join("javascript");
     let interpreter = directory.join("node");
     let pins = fs::read_to_string(root().join(PACKAGES_FOLDER).join("package-lock.json"))?;
-    // Written last: a folder without it was not finished.
+    // The stamp is written last, so a directory without it is incomplete.
     let stamp = directory.join("installed.json");
     if fs::read_to_string(&stamp).is_ok_and(|made| made == pins) && exists(&interpreter, "--version") {
         return Ok(interpreter);
@@ -198,10 +194,7 @@ pub(crate) fn javascript(target: &Path) -> Result<PathBuf> {
     Ok(interpreter)
 }
 
-/// Looks for the programs that make networks and delays on them. On Debian, as root, it installs the missing ones.
-///
-/// # Errors
-/// When a tool is missing and cannot be installed.
+/// Ensures that the tools for virtual networks and link delays are installed.
 pub(crate) fn network_tools() -> Result<()> {
     if ["ip", "vde_switch", "wirefilter"].into_iter().all(|tool| on_path(tool).is_ok()) {
         return Ok(());
@@ -209,7 +202,7 @@ pub(crate) fn network_tools() -> Result<()> {
     debian_packages(&["iproute2", "vde-switch", "vde-wirefilter"])
 }
 
-/// Installs packages on Debian, as root.
+/// Installs Debian packages. Fails unless running as root on Debian.
 fn debian_packages(packages: &[&str]) -> Result<()> {
     if !rustix::process::geteuid().is_root() || !exists("apt-get", "--version") {
         bail!("{0} is missing (on Debian: apt-get install {0})", packages.join(" "));
@@ -222,7 +215,7 @@ fn debian_packages(packages: &[&str]) -> Result<()> {
         .run()
 }
 
-/// Fetches the lists of Debian's packages, unless this run has done so.
+/// Runs `apt-get update`, at most once per run.
 fn update_debian_lists() -> Result<()> {
     static ARE_FRESH: AtomicBool = AtomicBool::new(false);
     if !ARE_FRESH.load(Ordering::Relaxed) {
@@ -232,10 +225,7 @@ fn update_debian_lists() -> Result<()> {
     Ok(())
 }
 
-/// strace; on Debian, as root, installed when it is missing.
-///
-/// # Errors
-/// When it is missing and cannot be installed.
+/// Returns the path of strace, installing it if necessary.
 pub(crate) fn strace() -> Result<PathBuf> {
     if !exists("strace", "--version") {
         debian_packages(&["strace"])?;
@@ -243,11 +233,8 @@ pub(crate) fn strace() -> Result<PathBuf> {
     on_path("strace")
 }
 
-/// Chromium without its windows and menus, which takes half of the processor time; on Debian, as root, installed
-/// when it is missing. Elsewhere the whole browser will do.
-///
-/// # Errors
-/// Chromium is missing and cannot be installed.
+/// Returns the path of the Chromium headless shell, which uses half the CPU time of the full browser. Falls back to the
+/// full browser if the shell cannot be installed.
 pub(crate) fn chromium() -> Result<PathBuf> {
     const SHELL: &str = "chromium-headless-shell";
     if on_path(SHELL).is_err()
@@ -258,12 +245,9 @@ pub(crate) fn chromium() -> Result<PathBuf> {
     on_path(SHELL)
 }
 
-/// The library that gives a program another time; on Debian, as root, installed when it is missing.
-///
-/// # Errors
-/// When it is missing and cannot be installed.
+/// Returns the path of libfaketime, installing it if necessary.
 pub(crate) fn faketime() -> Result<PathBuf> {
-    // Distributions have it in a folder of the machine's kind, or without one.
+    // The library may or may not be in a multiarch directory, depending on the distribution.
     let found = || {
         let kinds = fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
         let folders = kinds.chain(["/usr/lib".into(), "/usr/lib64".into()]);
@@ -276,10 +260,7 @@ pub(crate) fn faketime() -> Result<PathBuf> {
     found().context("libfaketime is installed and not found")
 }
 
-/// Go with what services in it need; on Debian, as root, installed when something is missing.
-///
-/// # Errors
-/// When something is missing and cannot be installed.
+/// Returns the path of Go, installing it and its gRPC libraries and generators if necessary.
 pub(crate) fn go() -> Result<PathBuf> {
     let has_libraries = GO_LIBRARIES.iter().all(|library| Path::new("/usr/share/gocode/src").join(library).is_dir());
     let has_programs =
@@ -290,18 +271,12 @@ pub(crate) fn go() -> Result<PathBuf> {
     on_path("go")
 }
 
-/// Looks for jq; on Debian, as root, it is installed when it is missing.
-///
-/// # Errors
-/// When it is missing and cannot be installed.
+/// Ensures that jq is installed.
 pub(crate) fn jq() -> Result<()> {
     if exists("jq", "--version") { Ok(()) } else { debian_packages(&["jq"]) }
 }
 
-/// The library of SoftHSM; on Debian, as root, it is installed when it is missing.
-///
-/// # Errors
-/// When it is missing and cannot be installed.
+/// Returns the path of the SoftHSM library, installing it if necessary.
 pub(crate) fn softhsm() -> Result<PathBuf> {
     if !exists("softhsm2-util", "--version") {
         debian_packages(&["softhsm2"])?;
@@ -310,11 +285,8 @@ pub(crate) fn softhsm() -> Result<PathBuf> {
     found.with_context(|| format!("SoftHSM's library is none of {}", SOFTHSM_LIBRARIES.join(", ")))
 }
 
-/// The directory of PostgreSQL's server programs: the newest ones from conda-forge, or else the distribution's. On
-/// Debian, as root, these are installed when they are missing.
-///
-/// # Errors
-/// When they are missing and cannot be installed.
+/// Returns the directory of the PostgreSQL server binaries, installing them if necessary. Prefers the latest version
+/// from conda-forge to the distribution's.
 pub(crate) fn postgres(target: &Path) -> Result<PathBuf> {
     if exists("micromamba", "--version") && nobody_may_enter(target) {
         return conda_package(target, &POSTGRES);
@@ -322,7 +294,7 @@ pub(crate) fn postgres(target: &Path) -> Result<PathBuf> {
     if let Some(found) = newest_postgres() {
         return Ok(found);
     }
-    // Debian's package makes a database and starts it, unless it finds this setting.
+    // Without this setting, the Debian package creates and starts a database cluster.
     let settings = Path::new("/etc/postgresql-common/createcluster.d");
     let file = settings.join("none-for-tests.conf");
     if rustix::process::geteuid().is_root() {
@@ -330,7 +302,7 @@ pub(crate) fn postgres(target: &Path) -> Result<PathBuf> {
         fs::write(&file, "create_main_cluster = false\n")?;
     }
     let installed = debian_packages(&["postgresql"]);
-    // A person who installs the package later wants its usual behaviour.
+    // Restore the default behavior for anyone who installs the package later.
     if file.exists() {
         fs::remove_file(file)?;
     }
@@ -338,25 +310,22 @@ pub(crate) fn postgres(target: &Path) -> Result<PathBuf> {
     newest_postgres().context("PostgreSQL is installed and has no initdb in /usr/lib/postgresql")
 }
 
-/// Returns whether a server under that directory can run as another user than root, which PostgreSQL refuses.
+/// Returns whether an unprivileged user can run a server from `directory`. PostgreSQL refuses to run as root.
 fn nobody_may_enter(directory: &Path) -> bool {
     let is_open = |part: &Path| fs::metadata(part).is_ok_and(|part| part.permissions().mode() & 0o001 != 0);
     !rustix::process::geteuid().is_root() || directory.ancestors().all(is_open)
 }
 
-/// PgBouncer; on Debian, as root, installed when it is missing.
-///
-/// # Errors
-/// When it is missing and cannot be installed.
+/// Returns the path of PgBouncer, installing it if necessary.
 pub(crate) fn pgbouncer() -> Result<PathBuf> {
-    // Users other than root may not have this folder on their search path.
+    // `/usr/sbin` may not be on the `PATH` of a non-root user.
     let found = || {
         on_path("pgbouncer").ok().or_else(|| Some("/usr/sbin/pgbouncer".into()).filter(|path: &PathBuf| path.is_file()))
     };
     if let Some(found) = found() {
         return Ok(found);
     }
-    // Debian starts the service of a package, unless this program forbids it.
+    // Debian starts a package's service on installation unless this script forbids it.
     let policy = Path::new("/usr/sbin/policy-rc.d");
     let is_ours = rustix::process::geteuid().is_root() && !policy.exists();
     if is_ours {
@@ -371,7 +340,7 @@ pub(crate) fn pgbouncer() -> Result<PathBuf> {
     found().context("PgBouncer is installed and not found")
 }
 
-/// Distributions keep the versions beside each other, and none on the search path.
+/// Finds the latest installed PostgreSQL. Distributions install versions side by side, outside `PATH`.
 fn newest_postgres() -> Option<PathBuf> {
     let versions = fs::read_dir("/usr/lib/postgresql").ok()?.flatten();
     let version = |path: &Path| path.file_name()?.to_str()?.parse::<u32>().ok();
@@ -379,11 +348,7 @@ fn newest_postgres() -> Option<PathBuf> {
     newest.join("initdb").is_file().then_some(newest)
 }
 
-/// The directory of MariaDB's programs; on Debian, as root, installed when they are missing. These packages have no
-/// service.
-///
-/// # Errors
-/// When they are missing and cannot be installed.
+/// Returns the directory of the MariaDB binaries, installing them if necessary. The packages contain no service.
 pub(crate) fn mariadb() -> Result<PathBuf> {
     if on_path("mariadb-install-db").is_err() || on_path("my_print_defaults").is_err() {
         debian_packages(&["mariadb-server-core", "mariadb-client-core"])?;
@@ -392,10 +357,7 @@ pub(crate) fn mariadb() -> Result<PathBuf> {
     Ok(program.parent().context("mariadb-install-db is in no directory")?.to_owned())
 }
 
-/// The directory of MongoDB's server: the one on the search path, or one from conda-forge under `target/`.
-///
-/// # Errors
-/// When there is none, and no micromamba to install it.
+/// Returns the directory of the MongoDB server: the one on `PATH`, or else one installed from conda-forge.
 pub(crate) fn mongodb(target: &Path) -> Result<PathBuf> {
     match on_path(MONGODB.program) {
         Ok(server) => Ok(server.parent().context("mongod is in no directory")?.to_owned()),
@@ -403,19 +365,13 @@ pub(crate) fn mongodb(target: &Path) -> Result<PathBuf> {
     }
 }
 
-/// The directory of MySQL's server, from conda-forge. One on the search path could be MariaDB's, which has the same
-/// name.
-///
-/// # Errors
-/// As for [`conda_package`].
+/// Returns the directory of the MySQL server from conda-forge. `PATH` is not searched, because MariaDB's server has the
+/// same name.
 pub(crate) fn mysql(target: &Path) -> Result<PathBuf> {
     conda_package(target, &MYSQL)
 }
 
-/// The directory of a package's programs under `target/`, installed when it is missing there.
-///
-/// # Errors
-/// When there is no micromamba to install it.
+/// Returns the `bin` directory of a conda-forge package under `target/`, installing it with micromamba if necessary.
 pub(crate) fn conda_package(target: &Path, package: &CondaPackage) -> Result<PathBuf> {
     let directory = target.join(package.folder);
     let programs = directory.join("bin");
@@ -425,21 +381,15 @@ pub(crate) fn conda_package(target: &Path, package: &CondaPackage) -> Result<Pat
     Ok(programs)
 }
 
-/// The folder with `prometheus` and `promtool`, from Debian.
-///
-/// # Errors
-/// As for [`unpacked`].
+/// Returns the directory with Debian's `prometheus` and `promtool`.
 pub(crate) fn prometheus(target: &Path) -> Result<PathBuf> {
-    // Debian 13 has `promtool` in a package of its own.
+    // Debian 13 ships `promtool` as a separate package.
     unpacked(target, "prometheus", "prometheus")?;
     unpacked(target, "promtool", "promtool")
 }
 
-/// The folder with a program of one of Debian's packages. The package is unpacked under `target/`, because its
-/// installation would start a service.
-///
-/// # Errors
-/// When the package cannot be had.
+/// Returns the directory that contains `program` from a Debian package. The package is unpacked under `target/`,
+/// because installing it would start a service.
 pub(crate) fn unpacked(target: &Path, package: &str, program: &str) -> Result<PathBuf> {
     let directory = target.join("tools/unpacked");
     let programs = directory.join("usr/bin");
@@ -452,9 +402,6 @@ pub(crate) fn unpacked(target: &Path, package: &str, program: &str) -> Result<Pa
 
 /// Returns the directory into which rsyslog, its TLS driver and their libraries are unpacked. Installing the package
 /// would replace the system's syslog service.
-///
-/// # Errors
-/// A package cannot be downloaded.
 pub(crate) fn rsyslog(target: &Path) -> Result<PathBuf> {
     let directory = target.join("tools/rsyslog");
     // The server is unpacked last.
@@ -479,32 +426,23 @@ fn unpack(directory: &Path, packages: &[&str], program: &str) -> Result<()> {
     Ok(())
 }
 
-/// The AWS CLI 2, from conda-forge.
-///
-/// # Errors
-/// As for [`conda_package`].
+/// Returns the path of AWS CLI v2, installing it from conda-forge if necessary.
 pub(crate) fn aws_cli(target: &Path) -> Result<PathBuf> {
     Ok(conda_package(target, &AWS_CLI)?.join(AWS_CLI.program))
 }
 
-/// The sops binary, from conda-forge.
-///
-/// # Errors
-/// If it is missing and micromamba cannot install it.
+/// Returns the path of sops, installing it from conda-forge if necessary.
 pub(crate) fn sops(target: &Path) -> Result<PathBuf> {
     let directory = target.join(SOPS.folder);
     let program = directory.join("bin").join(SOPS.program);
-    // `sops --version` would ask the internet for a newer release.
+    // `sops --version` would check online for a newer release.
     if !exists(&program, "--help") {
         conda_forge(SOPS.program, &directory, &[SOPS.name])?;
     }
     Ok(program)
 }
 
-/// The program of SeaweedFS, from conda-forge under `target/`.
-///
-/// # Errors
-/// When there is none, and no micromamba to install it.
+/// Returns the path of the SeaweedFS binary, installing it from conda-forge if necessary.
 pub(crate) fn seaweedfs(target: &Path) -> Result<PathBuf> {
     let directory = target.join("seaweedfs");
     let program = directory.join("bin/weed");
@@ -514,10 +452,7 @@ pub(crate) fn seaweedfs(target: &Path) -> Result<PathBuf> {
     Ok(program)
 }
 
-/// The directory of Terraform and its AWS provider, from conda-forge under `target/`.
-///
-/// # Errors
-/// When there is none, and no micromamba to install it.
+/// Returns the directory of Terraform and its AWS provider, installing them from conda-forge if necessary.
 pub(crate) fn terraform(target: &Path) -> Result<PathBuf> {
     let directory = target.join("terraform");
     if !exists(directory.join("bin/terraform"), "-version") || !directory.join("plugins").is_dir() {
@@ -526,10 +461,7 @@ pub(crate) fn terraform(target: &Path) -> Result<PathBuf> {
     Ok(directory)
 }
 
-/// The directory of Kubernetes' programs, from conda-forge under `target/`.
-///
-/// # Errors
-/// When there is none, and no micromamba to install it.
+/// Returns the directory of the Kubernetes binaries, installing them from conda-forge if necessary.
 pub(crate) fn kubernetes(target: &Path) -> Result<PathBuf> {
     let directory = target.join("kubernetes");
     let programs = directory.join("bin");
@@ -539,11 +471,11 @@ pub(crate) fn kubernetes(target: &Path) -> Result<PathBuf> {
     Ok(programs)
 }
 
-/// A clean Debian under `target/`, installed when it is missing there. It is of this machine's release, so programs that
-/// were built here run in it.
+/// Returns a minimal Debian root file system under `target/`, bootstrapping it if necessary. It matches the host's
+/// release, so that locally built binaries run in it.
 ///
 /// # Errors
-/// When this process may not change its root directory, or Debian cannot be installed.
+/// Fails if this process is not allowed to chroot, or if debootstrap fails.
 pub(crate) fn debian(target: &Path) -> Result<PathBuf> {
     may_change_root()?;
     let directory = target.join("debian");
@@ -556,12 +488,12 @@ pub(crate) fn debian(target: &Path) -> Result<PathBuf> {
     let system = fs::read_to_string("/etc/os-release").context("the release of this machine's Debian is not known")?;
     let release = system.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
     let release = release.context("/etc/os-release does not name a release of Debian")?;
-    // A folder with the other name is whole.
+    // Install under a temporary name, so that a directory with the final name is always complete.
     let unfinished = target.join("debian.part");
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished).context("cannot remove an unfinished Debian")?;
     }
-    // Mounts of debootstrap end with it, even if it is killed.
+    // A private mount namespace cleans up debootstrap's mounts even if it is killed.
     let debootstrap = ["--mount", "debootstrap", "--variant=minbase", release];
     let (is_made, said) = Step::new("clean debian", "unshare").args(debootstrap).args([&unfinished]).capture()?;
     ensure!(is_made, "debootstrap cannot install Debian {release}: {}", said.trim());
@@ -569,7 +501,7 @@ pub(crate) fn debian(target: &Path) -> Result<PathBuf> {
     Ok(directory)
 }
 
-/// Installs packages of conda-forge in a directory of their own.
+/// Installs conda-forge packages into a dedicated prefix.
 fn conda_forge(name: &'static str, directory: &Path, packages: &[&str]) -> Result<()> {
     ensure!(exists("micromamba", "--version"), "{name} is missing, and micromamba, which would install it");
     Step::new(name, "micromamba")
@@ -585,10 +517,7 @@ fn on_path(program: &str) -> Result<PathBuf> {
     found.with_context(|| format!("{program} is not on the search path"))
 }
 
-/// Returns whether a server can be traced. It is not dumpable, so that takes root, and a system that lets root do it.
-///
-/// # Errors
-/// When it cannot.
+/// Checks that a server can be traced. Servers are not dumpable, so this requires root and a system that allows ptrace.
 pub(crate) fn may_trace() -> Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "tracing a server takes root");
     let step = Step::new("strace", "strace").args(["-qq", "-e", "trace=none", "true"]);
@@ -596,10 +525,7 @@ pub(crate) fn may_trace() -> Result<()> {
     Ok(())
 }
 
-/// Returns whether small disks can be mounted.
-///
-/// # Errors
-/// When they cannot.
+/// Checks that a tmpfs can be mounted.
 pub(crate) fn may_mount(target: &Path) -> Result<()> {
     let place = target.join("mounted");
     fs::create_dir_all(&place)?;
@@ -609,10 +535,7 @@ pub(crate) fn may_mount(target: &Path) -> Result<()> {
     Step::new("mount", "umount").args([&place]).run()
 }
 
-/// Returns whether a program can have a root directory, processes and mounts of its own.
-///
-/// # Errors
-/// When it cannot.
+/// Checks that a process can chroot and create PID and mount namespaces.
 pub(crate) fn may_change_root() -> Result<()> {
     ensure!(rustix::process::geteuid().is_root(), "a clean Debian takes root");
     let step = Step::new("own processes", "unshare").args(["--pid", "--fork", "--kill-child", "--mount-proc", "true"]);
@@ -621,11 +544,8 @@ pub(crate) fn may_change_root() -> Result<()> {
     Ok(())
 }
 
-/// A cargo tool of a pinned version under `target/tools`, installed when it is missing there: from conda-forge, or
-/// else from its source.
-///
-/// # Errors
-/// When it cannot be installed.
+/// Returns a pinned Cargo tool under `target/tools`. If it is missing, installs it from conda-forge or else from
+/// source.
 pub(crate) fn cargo_tool(target: &Path, package: &'static str, version: &'static str) -> Result<PathBuf> {
     let folder = target.join(format!("tools/{package}-{version}"));
     let program = folder.join("bin").join(package);
@@ -635,7 +555,7 @@ pub(crate) fn cargo_tool(target: &Path, package: &'static str, version: &'static
     if conda_forge(package, &folder, &[&format!("{package}={version}")]).is_ok() {
         return Ok(program);
     }
-    // Neither optimized nor for debuggers: it is made once and runs for seconds.
+    // Build without optimizations or debug info, since the tool only runs for seconds.
     Step::cargo("install")
         .args(["install", "--quiet", "--debug", "--locked", "--force", "--version", version, package, "--root"])
         .args([&folder])

@@ -8,9 +8,9 @@ use anyhow::Result;
 use crate::provision;
 use crate::step::{Step, root};
 
-/// The scripts that are exempt, one path per line.
+/// The list of exempt scripts, one path per line.
 const EXEMPT: &str = ".config/unlinted-scripts.txt";
-/// Directories that hold no source of ours.
+/// Directories that contain no first-party source.
 const IGNORED: [&str; 3] = [".git", "target", "node_modules"];
 
 /// Lints every script that is not exempt.
@@ -46,7 +46,7 @@ fn check(linter: Step, files: &[&PathBuf]) -> Result<()> {
     if files.is_empty() { Ok(()) } else { linter.args(files).run_in_background() }
 }
 
-/// Adds the files under `directory`, as paths relative to the root of the tree.
+/// Collects the files under `directory`, as paths relative to the workspace root.
 fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
     for entry in fs::read_dir(root().join(directory))? {
         let entry = entry?;

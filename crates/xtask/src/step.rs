@@ -1,4 +1,4 @@
-//! Commands, each shown before it runs.
+//! Runs external commands as named steps, printing each one first.
 
 use std::env;
 use std::ffi::{OsStr, OsString};
@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 
-/// A command with the name by which a failure is reported.
+/// A command, with a name for reporting failures.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     name: &'static str,
@@ -22,29 +22,26 @@ pub(crate) struct Step {
 }
 
 impl Step {
-    /// A step that runs `program`.
     pub(crate) fn new(name: &'static str, program: impl AsRef<OsStr>) -> Self {
         Self { name, program: program.as_ref().to_owned(), arguments: Vec::new(), environment: Vec::new() }
     }
 
-    /// A step that runs the cargo that runs this program.
+    /// Creates a step that runs the same Cargo that started this process.
     pub(crate) fn cargo(name: &'static str) -> Self {
         Self::new(name, env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
     }
 
-    /// Adds arguments.
     pub(crate) fn args<A: AsRef<OsStr>>(mut self, arguments: impl IntoIterator<Item = A>) -> Self {
         self.arguments.extend(arguments.into_iter().map(|argument| argument.as_ref().to_owned()));
         self
     }
 
-    /// Sets a variable.
     pub(crate) fn env(mut self, name: &'static str, value: impl AsRef<OsStr>) -> Self {
         self.environment.push((name, value.as_ref().to_owned()));
         self
     }
 
-    /// Runs the step in the root of the tree, with its output where ours goes.
+    /// Runs the step in the workspace root, with inherited stdout and stderr.
     pub(crate) fn run(&self) -> Result<()> {
         say(format_args!("{}: {self}", self.name))?;
         let started = Instant::now();
@@ -55,7 +52,7 @@ impl Step {
         say(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
     }
 
-    /// Runs the step on processors that have nothing else to do, and shows its output only if it fails.
+    /// Runs the step at idle CPU priority, and shows its output only on failure.
     pub(crate) fn run_in_background(&self) -> Result<()> {
         let mut step = self.clone();
         if exists("chrt", "--version") {
@@ -70,7 +67,7 @@ impl Step {
         say(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
     }
 
-    /// Runs the step and returns whether it succeeded, and its output: standard output, then standard error.
+    /// Runs the step and returns whether it succeeded, along with its stdout followed by its stderr.
     pub(crate) fn capture(&self) -> Result<(bool, String)> {
         say(format_args!("{}: {self}", self.name))?;
         let output = self.command().output().with_context(|| format!("{}: cannot start {self}", self.name))?;
@@ -81,9 +78,9 @@ impl Step {
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).current_dir(root()).stdin(Stdio::null()).envs(self.environment.iter().cloned());
-        // Python programs leave no byte code in the tree.
+        // Keep Python from writing bytecode into the source tree.
         command.env("PYTHONDONTWRITEBYTECODE", "1");
-        // Set by cargo for us; a cargo below would build its dependencies again because of them.
+        // Cargo sets these for this process. A nested Cargo would rebuild dependencies if it inherited them.
         for (name, _) in env::vars_os() {
             if name.to_str().is_some_and(|n| n.starts_with("CARGO_PKG_") || n.starts_with("CARGO_MANIFEST_")) {
                 command.env_remove(name);
@@ -101,7 +98,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// Does two things at once, and returns both results.
+/// Runs two closures in parallel and returns both results.
 pub(crate) fn both<A, B: Send>(here: impl FnOnce() -> A, beside: impl FnOnce() -> B + Send) -> (A, B) {
     thread::scope(|scope| {
         let beside = scope.spawn(beside);
@@ -109,24 +106,24 @@ pub(crate) fn both<A, B: Send>(here: impl FnOnce() -> A, beside: impl FnOnce() -
     })
 }
 
-/// Prints a line that stands out among the output of the steps. The standard output is theirs alone.
+/// Prints a highlighted status line to stderr. Stdout is reserved for the steps.
 pub(crate) fn say(line: impl fmt::Display) -> Result<()> {
     Ok(writeln!(std::io::stderr().lock(), "==> {line}")?)
 }
 
-/// The root of the tree.
+/// Returns the workspace root.
 pub(crate) fn root() -> PathBuf {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
     manifest.ancestors().nth(2).unwrap_or(manifest).to_owned()
 }
 
-/// Cargo's target directory.
+/// Returns Cargo's target directory.
 pub(crate) fn target() -> Result<PathBuf> {
     let metadata = cargo_metadata::MetadataCommand::new().current_dir(root()).no_deps().exec()?;
     Ok(metadata.target_directory.into_std_path_buf())
 }
 
-/// Returns whether a program can be started.
+/// Returns whether `program` runs successfully with `argument`.
 pub(crate) fn exists(program: impl AsRef<OsStr>, argument: &str) -> bool {
     let mut command = Command::new(program);
     command.arg(argument).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());

@@ -1,4 +1,4 @@
-//! `cargo xtask test`.
+//! `cargo xtask test`: provisions the test dependencies, then builds and runs the tests.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -11,9 +11,9 @@ use clap::Args;
 use crate::provision;
 use crate::step::{Step, both, exists, root, say, target};
 
-/// Switches on the tests of whole clusters; without it they show as ignored.
+/// The feature that enables the cluster tests, which are otherwise ignored.
 const CLUSTERS: &str = "tests/clusters";
-/// The tests that need Python: whole modules, and by name.
+/// Name prefixes of the tests that need Python. The other `*_TESTS` lists work the same way.
 const PYTHON_TESTS: &[&str] = &[
     "aws::cloudwatch::",
     "clients::ansible::",
@@ -38,7 +38,6 @@ const PYTHON_TESTS: &[&str] = &[
     "aws::sdk_coverage::the_aws_cli_",
     "aws::sdk_coverage::awss_caching_library_",
 ];
-/// The tests that need Node.js.
 const JAVASCRIPT_TESTS: &[&str] = &[
     "aws::cloudwatch::clients_",
     "audit::lookup::unmodified_",
@@ -47,34 +46,30 @@ const JAVASCRIPT_TESTS: &[&str] = &[
     "rotation::applications::",
     "aws::sdk_coverage::javascript_",
 ];
-/// The tests that need the AWS CLI 2.
 const AWS_CLI_TESTS: &[&str] = &["aws::cloudwatch::clients_", "audit::lookup::aws_cli_2_"];
-/// The tests that need Go.
 const GO_TESTS: &[&str] = &["docs::programs_", "rotation::applications::"];
-/// Switches on the tests of the PKCS#11 provider, which need SoftHSM.
+/// The feature that enables the PKCS#11 provider tests, which need SoftHSM.
 const SOFTHSM: &str = "key-service/softhsm";
-/// The module of the tests of clusters that need SoftHSM.
 const SOFTHSM_TESTS: &[&str] = &["encryption::pkcs11::"];
-/// Switch on the tests of rotators against real servers.
+/// Features that enable the rotator tests against real database servers.
 const POSTGRES: &str = "rotators/real-postgres";
 const PGBOUNCER: &str = "rotators/real-pgbouncer";
 const MARIADB: &str = "rotators/real-mariadb";
 const MYSQL: &str = "rotators/real-mysql";
 const MONGODB: &str = "rotators/real-mongodb";
-/// All of these features.
 const FEATURES: [&str; 7] = [CLUSTERS, SOFTHSM, POSTGRES, PGBOUNCER, MARIADB, MYSQL, MONGODB];
-/// The variable that chooses versions of databases: `newest`, or `all`.
+/// The environment variable that selects database versions: `newest` or `all`.
 const DATABASES: &str = "CONCLAVE_TEST_DATABASES";
 /// The variable that multiplies the size of tests.
 pub(crate) const SCALE: &str = "CONCLAVE_TEST_SCALE";
-/// The tests of clusters that rotate passwords there.
+/// The cluster tests that rotate PostgreSQL passwords.
 const POSTGRES_TESTS: &[&str] =
     &["rotation::rotators::databases_", "rotation::rotators::postgres_", "rotation::applications::"];
-/// The module of the crate `rotators`.
+/// A module in the `rotators` crate.
 const PGBOUNCER_TESTS: &[&str] = &["pooler::"];
 const MARIADB_TESTS: &[&str] = &["rotation::rotators::databases_"];
 const MONGODB_TESTS: &[&str] = &["clients::kms_tools::mongodb_", "rotation::rotators::databases_"];
-/// The module of the crate `rotators`; no test of clusters has a MySQL.
+/// A module in the `rotators` crate. No cluster test uses MySQL.
 const MYSQL_TESTS: &[&str] = &["mysql::"];
 /// The tests that need an S3-compatible store.
 const STORE_TESTS: &[&str] = &[
@@ -83,53 +78,48 @@ const STORE_TESTS: &[&str] = &[
     "operations::backup::versioned_bucket_",
     "operations::restore::restore_accepts_one_object_",
 ];
-/// The tests that need rsyslog.
 const RSYSLOG_TESTS: &[&str] = &["audit::sinks::rsyslog_"];
-/// The module of the tests that need Prometheus.
 const PROMETHEUS_TESTS: &[&str] = &["operations::prometheus::"];
-/// The module of the tests that need Terraform.
 const TERRAFORM_TESTS: &[&str] = &["clients::terraform::"];
-/// The tests that need sops.
 const SOPS_TESTS: &[&str] = &["clients::kms_tools::sops_"];
-/// The module of the tests that need Kubernetes' API server.
+/// The tests that need the Kubernetes API server.
 const KUBERNETES_TESTS: &[&str] = &["clients::kubernetes::"];
-/// The module of the tests of the package for Debian.
+/// The tests of the Debian package.
 const DEBIAN_TESTS: &[&str] = &["operations::package::"];
-/// The tests that look at what servers ask of the kernel.
+/// The tests that trace system calls.
 const STRACE_TESTS: &[&str] =
     &["audit::completeness::the_record_", "operations::health::hanging_disk_", "faults::fsync::"];
-/// The tests of the console in a browser.
 const BROWSER_TESTS: &[&str] = &["clients::console::browser_"];
-/// The tests in which clocks are wrong.
+/// The tests that shift clocks.
 const FAKETIME_TESTS: &[&str] = &["operations::certificates::a_cluster_that_was_off_"];
-/// The module of the tests of pages whose examples use jq.
+/// The tests that run documentation examples that use jq.
 const JQ_TESTS: &[&str] = &["clients::kubernetes::", "docs::"];
-/// The tests that need the program of the release before.
+/// The tests that need the binary of the previous release.
 const PREVIOUS_TESTS: &[&str] = &["operations::upgrade::the_previous_release_"];
-/// Variable with the path of that program.
+/// The environment variable that points to the binary of the previous release.
 const PREVIOUS: &str = "CONCLAVE_PREVIOUS";
-/// The tests that mount small disks.
+/// The tests that mount a tmpfs.
 const MOUNT_TESTS: &[&str] = &["audit::completeness::a_node_without_space_", "faults::disk_full::"];
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct TestArgs {
-    /// Leaves out the tests for which something is missing on this machine, and says which.
+    /// Skip tests whose dependencies are missing on this machine, and list them
     #[arg(long)]
     skip_missing: bool,
-    /// Runs only the tests with this in their names, in packages and crates alike.
+    /// Run only tests whose names contain this string, in any package
     filter: Option<String>,
 }
 
-/// The compiler of our own crates.
+/// The compiler for workspace crates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compiler {
     Rustc,
-    /// The script `.ci/compiler`, which runs clippy and rustdoc.
+    /// The `.ci/compiler` wrapper, which runs clippy and rustdoc.
     Linters,
 }
 
 impl Compiler {
-    /// Has a step of cargo use this compiler.
+    /// Configures a Cargo step to use this compiler.
     fn to(self, step: Step) -> Step {
         match self {
             Self::Rustc => step,
@@ -138,7 +128,7 @@ impl Compiler {
     }
 }
 
-/// The things that tests need beside cargo.
+/// The external test dependencies that were provisioned.
 #[derive(Debug, Default)]
 struct Provided {
     python: Option<PathBuf>,
@@ -161,7 +151,7 @@ struct Provided {
     sops: Option<PathBuf>,
     kubernetes: Option<PathBuf>,
     debian: Option<PathBuf>,
-    /// The beginnings of the names of tests that are left out, and why.
+    /// Name prefixes of the skipped tests, with the reason.
     skipped: Vec<(&'static [&'static str], anyhow::Error)>,
 }
 
@@ -228,7 +218,7 @@ impl Provided {
             Err(error) if skip_missing => provided.skipped.push((MARIADB_TESTS, error)),
             Err(error) => return Err(error.context("tests need MariaDB; --skip-missing runs the others")),
         }
-        // Debian has no packages of these, or older ones.
+        // Debian lacks these, or only has older versions.
         match provision::mysql(target) {
             Ok(mysql) => provided.mysql = Some(mysql),
             Err(error) => provided.skipped.push((MYSQL_TESTS, error)),
@@ -261,7 +251,7 @@ impl Provided {
             Ok(kubernetes) => provided.kubernetes = Some(kubernetes),
             Err(error) => provided.skipped.push((KUBERNETES_TESTS, error)),
         }
-        // To build it takes as long as everything else.
+        // Building the previous release takes as long as everything else together, so it is opt-in.
         if std::env::var_os(PREVIOUS).is_none() {
             let why = anyhow!("{PREVIOUS} names no program; `cargo xtask previous` builds one");
             provided.skipped.push((PREVIOUS_TESTS, why));
@@ -270,7 +260,7 @@ impl Provided {
             Ok(debian) => provided.debian = Some(debian),
             Err(error) => provided.skipped.push((DEBIAN_TESTS, error)),
         }
-        // No package brings a privilege, so what lacks one is left out in any case, and named.
+        // Privileges cannot be installed, so tests that lack one are always skipped and reported.
         let allowed = [(STRACE_TESTS, provision::may_trace()), (MOUNT_TESTS, provision::may_mount(target))];
         for (tests, allowed) in allowed {
             if let Err(error) = allowed
@@ -325,12 +315,12 @@ impl Provided {
         Ok(())
     }
 
-    /// The features that the workspace is built with.
+    /// Returns the comma-separated features to build the workspace with.
     fn features(&self) -> String {
         [CLUSTERS].into_iter().chain(self.features_of_crates()).collect::<Vec<_>>().join(",")
     }
 
-    /// The features that are not for the tests of clusters.
+    /// Returns the enabled features other than the one for cluster tests.
     fn features_of_crates(&self) -> impl Iterator<Item = &'static str> {
         let provided = [
             (&self.softhsm, SOFTHSM),
@@ -348,7 +338,7 @@ impl Provided {
     }
 }
 
-/// Tests that are built and have all that they need.
+/// Tests that are built and provisioned.
 #[derive(Debug)]
 pub(crate) struct Built {
     target: PathBuf,
@@ -358,17 +348,17 @@ pub(crate) struct Built {
     has_older_databases: bool,
 }
 
-/// Provides and builds everything.
+/// Provisions the dependencies and builds all targets.
 pub(crate) fn build(args: TestArgs, compiler: Compiler) -> Result<Built> {
     let target = target()?;
     let has_older_databases = has_older_databases()?;
-    // The same features as the tests are built with, so that nothing is built twice; examples are among the clients.
+    // Use the same features as the test run, so that nothing is built twice. Some tests run examples as clients.
     let build = |features: String| {
         let step = Step::cargo("build").args(["build", "--workspace", "--locked", "--all-targets"]);
         compiler.to(step).args(["--features", &features]).run()
     };
-    // If everything can be installed, the features are known beforehand, and the build need not wait for downloads.
-    // Linters have to see the code of all features in any case.
+    // If everything can be installed, the features are known in advance and the build need not wait for downloads.
+    // Linters always need all features.
     let needs_all = compiler == Compiler::Linters || !args.skip_missing && exists("micromamba", "--version");
     let (built, provided) =
         both(|| needs_all.then(|| build(FEATURES.join(","))), || Provided::find(&target, args.skip_missing));
@@ -379,7 +369,6 @@ pub(crate) fn build(args: TestArgs, compiler: Compiler) -> Result<Built> {
 }
 
 impl Built {
-    /// Runs the tests.
     pub(crate) fn run(&self) -> Result<()> {
         let Self { target, compiler, provided, .. } = self;
         let (binary, filter) = (target.join("debug/conclave"), self.filter.as_deref());
@@ -407,7 +396,7 @@ impl Built {
     }
 }
 
-/// Returns whether the tests of databases run on older versions too.
+/// Returns whether the database tests also run against older versions.
 fn has_older_databases() -> Result<bool> {
     match std::env::var(DATABASES).as_deref() {
         Err(_) | Ok("" | "newest") => Ok(false),
@@ -416,13 +405,13 @@ fn has_older_databases() -> Result<bool> {
     }
 }
 
-/// The tests of rotators with this word in their names, and with the filter.
+/// Returns a step that runs the `rotators` tests whose names match both `tests` and `filter`.
 fn of_database(tests: &str, filter: Option<&str>, provided: &Provided) -> Step {
     if exists("cargo-nextest", "--version") {
         let step = nextest_run(provided);
         return step.args(["--filterset", &format!("package(rotators) and test({tests})")]).args(filter);
     }
-    // It takes one filter.
+    // libtest cannot intersect two filters.
     let [crates, _] = libtest(filter.or(Some(tests)), provided);
     crates
 }
@@ -437,7 +426,7 @@ fn nextest_run(provided: &Provided) -> Step {
 fn nextest(filter: Option<&str>, provided: &Provided) -> Step {
     let step = nextest_run(provided);
     let skipped: Vec<String> = provided.skipped().map(|tests| format!("test(/^{tests}/)")).collect();
-    // Tests of clusters wait for half of their time; `.config/nextest.toml` bounds each kind.
+    // Cluster tests are idle half of the time. `.config/nextest.toml` limits the concurrency of each test group.
     let processors = available_parallelism().map_or(1, usize::from);
     let step = step.args(["--test-threads".to_owned(), (2 * processors).to_string()]);
     let step = match skipped.as_slice() {
@@ -447,7 +436,7 @@ fn nextest(filter: Option<&str>, provided: &Provided) -> Step {
     step.args(filter)
 }
 
-/// Without nextest: the clusters one at a time, because each takes the whole machine.
+/// Returns the steps to use without nextest. Cluster tests run serially, because each uses the whole machine.
 fn libtest(filter: Option<&str>, provided: &Provided) -> [Step; 2] {
     let crates = Step::cargo("test").args(["test", "--workspace", "--locked", "--exclude", "tests"]);
     let crates = crates.args(provided.features_of_crates().flat_map(|feature| ["--features", feature]));

@@ -1,4 +1,4 @@
-//! AWS's SDK for Rust: does what each line of JSON says and answers with a line.
+//! Test client for the AWS SDK for Rust. Reads one JSON request per line and prints one JSON response per line.
 #![expect(clippy::print_stdout, reason = "it is what the program is for")]
 
 use std::collections::HashMap;
@@ -34,7 +34,7 @@ async fn main() -> Result<(), Failure> {
     Ok(())
 }
 
-/// Sends a request; a refusal of the service is an answer.
+/// Sends a request. A service error counts as a response.
 macro_rules! send {
     ($request:expr) => {
         match $request.send().await {
@@ -48,7 +48,7 @@ macro_rules! send {
     };
 }
 
-/// The members that are there.
+/// Builds a JSON object from the fields that are present.
 macro_rules! members {
     ($($name:literal: $value:expr),* $(,)?) => {{
         let members = [$(($name, $value.map(|value| json!(value)))),*];

@@ -1,4 +1,4 @@
-//! AWS's SDK for Rust: lists the names of alarms, a page at a time. Prints JSON.
+//! Lists alarm names with the AWS SDK for Rust, page by page, and prints JSON.
 #![expect(clippy::print_stdout, reason = "it is what the program is for")]
 
 use aws_config::BehaviorVersion;

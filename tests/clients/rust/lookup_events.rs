@@ -1,4 +1,4 @@
-//! AWS's SDK for Rust: looks up the reads of secrets, a page at a time. Prints JSON.
+//! Looks up the audit events for secret reads with the AWS SDK for Rust, page by page, and prints JSON.
 #![expect(clippy::print_stdout, reason = "it is what the program is for")]
 
 use aws_config::BehaviorVersion;

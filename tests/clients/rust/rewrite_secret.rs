@@ -1,4 +1,4 @@
-//! The crate `client`: prints a secret's value, then gives it the one on standard input.
+//! Uses the `client` crate to print a secret's value and then replace it with standard input.
 #![expect(clippy::print_stdout, reason = "it is what the program is for")]
 
 use client::{Client, PutSecretValue, SecretValue};

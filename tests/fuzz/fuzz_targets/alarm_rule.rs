@@ -1,4 +1,4 @@
-//! Rules of composite alarms.
+//! Fuzzes composite alarm rules.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| cloudwatch::fuzz::alarm_rule(input));

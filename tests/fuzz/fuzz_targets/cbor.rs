@@ -1,4 +1,4 @@
-//! CBOR request bodies.
+//! Fuzzes CBOR request bodies.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| aws::fuzz::cbor(input));

@@ -1,4 +1,4 @@
-//! The decoder of the Query protocol.
+//! Fuzzes the Query protocol decoder.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|form: &[u8]| aws::fuzz::form(form));

@@ -1,4 +1,4 @@
-//! The parser of policies, and every use of a policy that it takes.
+//! Fuzzes the policy parser, and every use of a policy that it accepts.
 #![no_main]
 
 #[path = "../../../crates/policy/tests/it/hardened.rs"]

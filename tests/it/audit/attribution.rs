@@ -1,4 +1,4 @@
-//! The audit trail and its commands name the real caller and the resource.
+//! Audit records and the audit commands identify the real caller and the resource.
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 
 /// Packages that are not served on the client port.
 const INTERNAL: [&str; 4] = ["raft", "rotator", "storage", "trail"];
-/// A text that is a valid name and a valid password.
+/// A string that is valid both as a name and as a password.
 const TEXT: &str = "Example-name-1234";
 
 fn json_of(cluster: &Cluster, arguments: &[&str]) -> Value {
@@ -42,7 +42,7 @@ fn varint(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(number.to_le_bytes()[0]);
 }
 
-/// Encodes a message in which every text and integer is set, and the first field of each `oneof`.
+/// Encodes a message with every string and integer field set, and the first field of each `oneof`.
 fn example(message: &MessageDescriptor) -> Vec<u8> {
     let mut bytes = Vec::new();
     for field in message.fields() {
@@ -77,8 +77,8 @@ async fn call(channel: &mut Channel, method: &MethodDescriptor) {
     GrpcService::call(channel, request).await.unwrap().into_body().collect().await.unwrap();
 }
 
-/// A test in `service` checks the declarations of all operations. This one checks that each way through the request
-/// pipeline really hands its input to the record.
+/// A test in `service` checks the declarations of all operations. This one checks that every path through the request
+/// pipeline passes its input to the audit record.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_refused_change_names_its_resource_and_caller() {
@@ -91,7 +91,7 @@ async fn every_refused_change_names_its_resource_and_caller() {
     };
     IdentityClient::new(cluster.channel(1).unwrap()).bind_certificate(binding).await.unwrap();
     let (mut channel, mut methods) = (cluster.channel_by(1, uri).unwrap(), methods());
-    // A watch needs no permission to begin, and never ends.
+    // A watch needs no permission to start, and never completes.
     methods.retain(|method| method.name() != "WatchSecrets");
     for method in &methods {
         call(&mut channel, method).await;

@@ -1,4 +1,4 @@
-//! The audit trail: no value is given without a record, whatever becomes of the node.
+//! No secret value is returned without an audit record, whatever happens to the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -23,9 +23,9 @@ const SECRET: &str = "recorded";
 const READERS: usize = 8;
 /// Crashes of the node that is read from.
 const CRASHES: usize = 5;
-/// Values that it gives before each.
+/// The number of reads served before each crash.
 const READS: usize = 150;
-/// Values that one client reads, one after the other.
+/// The number of sequential reads made under strace.
 const WATCHED_READS: usize = 100;
 const SMALL_DISK_BYTES: u64 = 24 << 20;
 
@@ -33,10 +33,10 @@ const SMALL_DISK_BYTES: u64 = 24 << 20;
 const REQUESTS: usize = 400;
 const SENDERS: usize = 4;
 
-/// Ids of the requests that were answered with a value.
+/// The IDs of the requests that returned a secret value.
 type Answered = Arc<Mutex<BTreeSet<String>>>;
 
-/// Reads from a node until it does not answer.
+/// Spawns readers that run until the node stops responding.
 async fn read_until_it_ends(cluster: &Cluster, node: u64, answered: &Answered) -> Result<JoinSet<()>> {
     let mut readers = JoinSet::new();
     for _ in 0..READERS {
@@ -51,7 +51,7 @@ async fn read_until_it_ends(cluster: &Cluster, node: u64, answered: &Answered) -
     Ok(readers)
 }
 
-/// Gives each event with an attribute that a node finds in the trail.
+/// Calls `take` for each audit event that matches a lookup attribute on `node`.
 async fn each_event(
     cluster: &Cluster,
     node: u64,
@@ -76,7 +76,7 @@ async fn each_event(
     }
 }
 
-/// Ids of the requests whose reads of a value a node finds in the trail.
+/// Returns the request IDs of the secret reads that `node` finds in the audit trail.
 async fn recorded(cluster: &Cluster, node: u64) -> Result<BTreeSet<String>> {
     let mut ids = BTreeSet::new();
     let take = |event: &Value| ids.extend(event["requestID"].as_str().map(str::to_owned));
@@ -84,16 +84,16 @@ async fn recorded(cluster: &Cluster, node: u64) -> Result<BTreeSet<String>> {
     Ok(ids)
 }
 
-/// Requests by the names of their events and the codes of their errors. A success has an empty one.
+/// Request counts by event name and error code. The code is empty for a success.
 type Counts = BTreeMap<(String, String), u64>;
 
-/// Clients of one node, by what becomes of their requests.
+/// Clients of one node, one for each kind of outcome.
 #[derive(Clone)]
 struct Senders {
     root: SignedClient,
-    /// A user who may do nothing.
+    /// A user without permissions.
     powerless: SignedClient,
-    /// A client that knows the key of a user and not its secret.
+    /// A client with a valid access key ID but the wrong secret key.
     guessing: SignedClient,
 }
 
@@ -109,7 +109,7 @@ impl Senders {
         Ok(Self { powerless: powerless.clone(), guessing: other.with_secret("wrong"), root })
     }
 
-    /// Sends requests of all kinds, one after the other.
+    /// Sends a mix of requests sequentially.
     async fn send(self, numbers: impl Iterator<Item = usize>) -> Result<Counts> {
         let secret = json!({"SecretId": SECRET}).to_string();
         let kinds = [
@@ -127,7 +127,7 @@ impl Senders {
             }
             let request = client.sign(client.request(operation, body), SystemTime::now())?;
             let code = connection.send(request).await?.error_code();
-            // CloudTrail has a shorter name for it.
+            // CloudTrail uses a shorter code.
             let code = if code == "AccessDeniedException" { "AccessDenied".to_owned() } else { code };
             *counts.entry((event.to_owned(), code)).or_default() += 1;
         }
@@ -185,7 +185,7 @@ async fn every_value_that_was_given_is_recorded_though_its_node_is_killed() {
         kill_while_it_gives_values(&cluster, victim, &answered).await.unwrap();
     }
 
-    // Another node knows of all of it, also when that one is gone.
+    // Another node has all the records, even when the serving node is down.
     let answered = answered.lock().unwrap().clone();
     until_async("the records to be copied", PATIENCE, async || {
         Ok(answered.is_subset(&recorded(&cluster, other).await?).then_some(()))
@@ -238,7 +238,7 @@ async fn a_second_machine_records_the_reads_that_a_killed_leader_or_follower_has
     println!("{} reads are recorded, {witnessed} of them only by a witness", answered.len());
 }
 
-/// Kills a node while clients read from it, and starts it again.
+/// Kills a node while clients read from it, then restarts it.
 async fn kill_while_it_gives_values(cluster: &Cluster, victim: u64, answered: &Answered) -> Result<()> {
     let count = || answered.lock().unwrap().len();
     let before = count();
@@ -252,8 +252,8 @@ async fn kill_while_it_gives_values(cluster: &Cluster, victim: u64, answered: &A
     cluster.settled().await.map(drop)
 }
 
-/// Verifies a copy of a node's trail by the program, with the keyring of another one, and by the example of the manual,
-/// and finds a change in it.
+/// Verifies a copy of a node's audit trail offline, both with the CLI and another node's keyring and with the manual's
+/// example, and checks that tampering is detected.
 fn is_proved_without_the_cluster(cluster: &Cluster, node: &Node, other: &Node) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let path = |name: &str| dir.path().join(name).display().to_string();
@@ -328,7 +328,7 @@ async fn a_node_without_space_for_its_records_gives_no_value_and_says_why() {
     assert_eq!(refused.code(), Code::Unavailable);
     assert!(refused.message().contains("the disk of its audit trail is full"), "{refused}");
     cluster.secrets(leader).unwrap().get_secret_value(requests::secret_value(SECRET, None)).await.unwrap();
-    // The victim led, and another node takes over.
+    // The victim was the leader, so another node takes over.
     cluster.leader(Some(victim)).await.unwrap();
 
     disk.free().unwrap();
@@ -348,7 +348,7 @@ async fn a_node_without_space_for_its_records_gives_no_value_and_says_why() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_record_of_a_read_is_synced_before_the_value_is_given() {
-    // No other node's records are written here.
+    // Use a single node, so that it writes no audit records for peers.
     let cluster = Cluster::start(1).unwrap();
     let node = cluster.nodes().unwrap().remove(0);
     let mut client = cluster.secrets(node.id).unwrap();

@@ -1,4 +1,4 @@
-//! The audit trail, as security officers and their tools see it.
+//! Tests the audit trail through the tools that security teams use.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
@@ -21,7 +21,7 @@ fn aws(cli: &AwsCli, arguments: &[&str]) -> Value {
     cli.run(arguments, &[]).unwrap().json().unwrap()
 }
 
-/// Ids of the events that the AWS CLI finds, the newest first.
+/// Looks up events with the AWS CLI and returns their IDs and contents, newest first.
 fn looked_up(cli: &AwsCli, attribute: &str) -> (Vec<String>, Vec<Value>) {
     let found = aws(cli, &["cloudtrail", "lookup-events", "--lookup-attributes", attribute]);
     let events = found["Events"].as_array().unwrap().clone();
@@ -61,7 +61,7 @@ fn unmodified_clients_find_who_has_read_a_secret() {
     let rust = cluster.provision().beside_binary("examples/lookup_events").unwrap();
     assert_eq!(done(cluster.program(rust))["ids"], json!(ids));
 
-    // Tools that check an account find the trail, and nobody switches it off.
+    // Compliance tools can find the trail, and nobody can disable it.
     let trails = aws(&cli, &["cloudtrail", "describe-trails"]);
     assert_eq!(trails["trailList"][0]["Name"], "conclave");
     let stop = cli.run(&["cloudtrail", "stop-logging", "--name", "conclave"], &[]).unwrap();
@@ -83,7 +83,7 @@ fn aws_cli_2_finds_who_has_read_a_secret() {
     for _ in 0..3 {
         assert_eq!(aws(&["secretsmanager", "get-secret-value", "--secret-id", "prod/db"])["SecretString"], "hunter2");
     }
-    // The AWS CLI asks for further pages by itself.
+    // The AWS CLI paginates automatically.
     let found = aws(&["cloudtrail", "lookup-events", "--lookup-attributes", READS, "--page-size", "2"]);
     let records = done(cluster.conclave(["audit", "lookup", "--event", "GetSecretValue", "--output", "json"]));
     let ids = |events: &Value, member: &str| -> Vec<Value> {
@@ -128,7 +128,7 @@ fn no_secret_of_any_service_stands_in_an_event() {
     ] {
         cli.run(command, &[]).unwrap().success().unwrap();
     }
-    // Answers with secrets that were made by the cluster.
+    // These responses contain secrets that the cluster generated.
     for (command, member) in [
         (&["secretsmanager", "get-random-password"][..], "/RandomPassword"),
         (&["iam", "create-access-key", "--user-name", "anna"], "/AccessKey/SecretAccessKey"),

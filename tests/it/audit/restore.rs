@@ -1,4 +1,4 @@
-//! Scheduled backups copy the audit trail. A restore brings it back, and reports what is lost.
+//! Scheduled backups copy the audit trail. A restore recovers it and reports any gaps.
 
 use std::fs;
 use std::path::Path;
@@ -42,7 +42,7 @@ fn reads(node: &Restored<'_>) -> Value {
     json_of(node, &["secret", "access", NAME])["readers"][0]["reads"].clone()
 }
 
-/// Returns the chains with a fault on each member, if all faults are known gaps.
+/// Returns the faulty chains on each node, provided that all faults are known gaps.
 fn known_gaps(node: &Restored<'_>) -> Option<Vec<Vec<Value>>> {
     let verified = node.conclave(["audit", "verify", "--output", "json"]).run().unwrap();
     if verified.code != KNOWN_GAPS {
@@ -65,7 +65,7 @@ async fn restore_keeps_earlier_readers_and_reports_exactly_the_gap() {
     let status = first_scheduled_backup(&cluster, &["--to", place.path().to_str().unwrap()]);
     assert_eq!(status["failure"], Value::Null, "{status}");
     read_at(&cluster, 1);
-    // A search waits until the node's own records are durable.
+    // A lookup waits until the node's own audit records are durable.
     let lookup = cluster.conclave(["audit", "lookup"]);
     lookup.envs([("CONCLAVE_ENDPOINTS", cluster.node(1).unwrap().client_addr)]).run().unwrap().success().unwrap();
     let survivor = cluster.node(1).unwrap();
@@ -91,7 +91,7 @@ async fn restore_keeps_earlier_readers_and_reports_exactly_the_gap() {
     let scan = scanner.scan([place.path().join("audit"), node.directories()[1].join("audit")]).unwrap();
     assert!(scan.bytes > 0 && scan.findings.is_empty(), "{scan:?}");
 
-    // A node that joins gets the restored records. Its old disk has the read after the backup.
+    // A joining node receives the restored audit records. Its old disk holds the read that followed the backup.
     cluster.conclave(issue_arguments(&cluster, &survivor, 102)).run().unwrap().success().unwrap();
     let logs = TempDir::new().unwrap();
     let _rejoined = Running::start(&server(&cluster, 102, &["--rejoin"]), logs.path());
@@ -127,7 +127,7 @@ async fn trail_is_restored_from_a_bucket_and_its_loss_is_never_silent() {
 
     let [blocked, damaged, manual] = [(); 3].map(|()| TempDir::new().unwrap());
     first_scheduled_backup(&cluster, &["--to", damaged.path().to_str().unwrap()]);
-    // A link to nowhere lets the backup succeed, but not the copy of the trail.
+    // A dangling symlink lets the backup succeed, but makes the copy of the trail fail.
     std::os::unix::fs::symlink("missing/audit", blocked.path().join("audit")).unwrap();
     let status = first_scheduled_backup(&cluster, &["--to", blocked.path().to_str().unwrap()]);
     assert!(status["failure"].to_string().contains("copying the audit trail failed"), "{status}");

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use testkit::{Cluster, PATIENCE, until};
 
 const REQUESTS: u64 = 400;
-/// Individual records a second for one address, and one summary for each of two errors.
+/// The per-second limit on individual records for one address, plus one summary for each of two errors.
 const RECORDS_PER_SECOND: usize = 50 + 2;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]

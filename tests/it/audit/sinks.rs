@@ -1,5 +1,5 @@
 //! Audit records reach a real rsyslog that requires client certificates, across restarts of either side. The server
-//! runs the configuration that `deploy/audit-sinks.md` shows.
+//! runs the configuration from the manual's page on audit sinks.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -176,7 +176,7 @@ async fn rsyslog_receives_every_record_across_restarts() {
     cluster.settled().await.unwrap();
     until_all_arrived(home, "while-hanging");
 
-    // A node that stops in order has rsyslog confirm everything.
+    // On a graceful shutdown, the node waits for rsyslog to confirm all records.
     let node = cluster.node(1).unwrap();
     signal(node.pid, Signal::TERM);
     until("the cursors of both sinks to agree", PATIENCE, || {

@@ -1,4 +1,4 @@
-//! Alarms tell real receivers: a webhook and a mail server of the test's own, on this machine.
+//! Alarms notify real receivers: a local webhook and a local mail server that the test starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,11 +14,11 @@ use testkit::{Canary, Cluster, PATIENCE, Program, scaled, until, until_async};
 
 use crate::support::server::Running;
 
-/// A part of names, of a webhook's URL and of messages.
+/// A marker embedded in names, the webhook URL and messages.
 const CANARY: &str = "canary-of-alarms";
-/// Kills of the leader.
+/// The number of leader kills. Override with `CONCLAVE_TEST_ALARM_KILLS`.
 const KILLS: u64 = 3;
-/// Time for a request to become a point, and for its period to end.
+/// The time allowed for a request to become a data point and for its period to end.
 const EVALUATION: Duration = Duration::from_secs(180);
 const TOPIC: &str = "arn:aws:sns:us-east-1:123456789012:security";
 
@@ -43,7 +43,7 @@ impl Receivers {
         Self { ports: serde_json::from_slice(&ports).unwrap(), folder, _running: running }
     }
 
-    /// A cluster that may send to them.
+    /// Starts a cluster that is allowed to send to these receivers.
     fn cluster(&self, nodes: usize) -> Cluster {
         let (ca, key) = (self.folder.path().join("ca.pem").display().to_string(), self.folder.path().join("key"));
         fs::write(&key, "0123456789abcdef\n").unwrap();
@@ -81,14 +81,14 @@ fn parsed(text: &Value) -> Value {
     serde_json::from_str(text.as_str().unwrap()).unwrap()
 }
 
-/// Runs commands as a user does, with the AWS CLI on the path.
+/// Runs shell commands with the AWS CLI on `PATH`.
 fn shell(cluster: &Cluster, commands: &str) -> testkit::Finished {
     let programs = cluster.provision().python().unwrap().with_file_name("");
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
     cluster.program("/bin/bash").envs([("PATH", path)]).args(["-ec", commands]).run().unwrap()
 }
 
-/// The commands below a heading of the page on alarms.
+/// Returns the commands under a heading of the manual's page on alarms.
 fn commands_of(heading: &str) -> String {
     let page = fs::read_to_string(source_root().join("deploy/docs/guides/alarms.md")).unwrap();
     let (_, section) = page.split_once(&format!("\n## {heading}\n")).unwrap();
@@ -116,7 +116,7 @@ fn clients_of_aws_drive_metrics_alarms_topics_and_logs() {
         names
     );
 
-    // Messages keep their order, so all that an alarm with disabled actions might have sent comes before this one.
+    // Messages are delivered in order, so anything sent by an alarm with disabled actions would arrive before this one.
     shell(&cluster, &format!("aws sns publish --topic-arn {} --message last", TOPIC.replace("security", CANARY)))
         .success()
         .unwrap();
@@ -177,7 +177,7 @@ fn the_commands_of_the_page_lead_to_an_e_mail_and_to_a_webhook() {
     assert_eq!((&message["AlarmName"], &message["NewStateValue"]), (&json!("deleted-secret-read"), &json!("ALARM")));
     assert_eq!((receivers.received("mail").len(), receivers.received("post").len()), (1, 1));
 
-    // `dev` has listed the secrets once.
+    // The counts include one ListSecrets call by `dev`.
     let report = |form| cluster.conclave(["usage", "report", "--by", "principal", "--output", form]).run().unwrap();
     let rows = report("csv").success().unwrap();
     assert!(rows.starts_with("\u{feff}month,"), "{rows}");
@@ -193,7 +193,7 @@ fn the_commands_of_the_page_lead_to_an_e_mail_and_to_a_webhook() {
 #[test]
 fn a_receiver_that_the_operator_has_not_allowed_gets_no_packet() {
     let receivers = Receivers::start();
-    // The name is listed, and stands for this machine.
+    // The host name is allowed, but resolves to a loopback address.
     let cluster = Cluster::start_with(1, &[("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']")]).unwrap();
     shell(&cluster, "aws sns create-topic --name security").success().unwrap();
     for endpoint in [receivers.webhook(), receivers.webhook().replace("localhost", "127.0.0.1")] {
@@ -238,7 +238,7 @@ async fn each_change_is_told_under_one_id_while_leaders_die() {
         let set = until_async("the state is set", PATIENCE, async || {
             Ok(client.clone().set_alarm_state(request.clone()).await.ok())
         });
-        // The kills fall before the change is committed, and before, while and after its message is sent.
+        // Vary the timing, so that kills land before the change commits, and before, during and after delivery.
         let kill = async {
             tokio::time::sleep(Duration::from_millis(round * 137 % 400)).await;
             cluster.kill_9(&[leader]).unwrap();

@@ -1,4 +1,4 @@
-//! IAM as unmodified clients of AWS see it, and by gRPC and the CLI of our own.
+//! Tests IAM with unmodified AWS clients, gRPC and the Conclave CLI.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use testkit::{AwsCli, Cluster};
 const READ: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow",
     "Action":"secretsmanager:GetSecretValue","Resource":"arn:aws:secretsmanager:us-east-1:*:secret:billing-??????"}}"#;
 
-/// Runs an operation of IAM by the AWS CLI.
+/// Runs an IAM operation with the AWS CLI.
 fn aws(cli: &AwsCli, arguments: &[&str]) -> Value {
     let printed = cli.run(&[&["iam"], arguments].concat(), &[]).unwrap().success().unwrap();
     if printed.trim().is_empty() { Value::Null } else { serde_json::from_str(&printed).unwrap() }
@@ -55,7 +55,7 @@ fn the_aws_cli_makes_a_user_whose_keys_read_what_a_policy_allows() {
     let kept = aws(&cli, &["get-user-policy", "--user-name", "anna", "--policy-name", "read"]);
     assert_eq!(kept["PolicyDocument"], serde_json::from_str::<Value>(READ).unwrap());
 
-    // A user who may read secrets may not make users.
+    // Permission to read secrets does not allow creating users.
     let denied = cli.run(&["iam", "create-user", "--user-name", "bert"], &own).unwrap();
     assert!(
         denied.stderr.contains("(AccessDenied) when calling the CreateUser operation: User: ")
@@ -137,7 +137,7 @@ fn the_cli_of_our_own_does_the_same() {
     assert!(missing.code != Some(0) && missing.stderr.contains("NoSuchEntity"), "{}", missing.stderr);
 }
 
-/// A service that has a client certificate, from its issue to its end.
+/// Covers the lifecycle of a service's client certificate, from issuance to revocation.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn a_certificate_bound_to_a_role_may_do_what_the_role_may_and_an_unbound_one_nothing() {
@@ -181,7 +181,7 @@ fn a_certificate_bound_to_a_role_may_do_what_the_role_may_and_an_unbound_one_not
         assert!(denied.stderr.contains(&format!("{arn} is not authorized to perform")), "{}", denied.stderr);
     }
 
-    // The explanation of that decision.
+    // `policy explain` reports the same decision.
     let explain = |action: &str| {
         let asked = ["policy", "explain", "--principal", arn, "--resource", "billing", "--action", action];
         cluster.conclave(asked).run().unwrap().success().unwrap()
@@ -201,7 +201,7 @@ fn a_certificate_bound_to_a_role_may_do_what_the_role_may_and_an_unbound_one_not
     everywhere_unknown();
 }
 
-/// Lines of a node's log on administrators, in their order, without the parts that change from run to run.
+/// Returns a node's log lines about administrators, in order, without the parts that vary between runs.
 fn told(log: &Path) -> Vec<String> {
     let text = fs::read_to_string(log).unwrap();
     text.lines().filter(|line| line.contains("administration operation=")).map(str::to_owned).collect()

@@ -1,4 +1,4 @@
-//! Keys: unmodified clients of KMS, and what becomes of secrets when their key is disabled.
+//! Tests KMS with unmodified clients, and the effect of disabling a key on its secrets.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,9 +15,9 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-/// Time for what must come some time.
+/// The timeout for an event that must happen eventually.
 const AT_LAST: Duration = Duration::from_secs(60);
-/// Reads of every node, begun after a change was acknowledged, that must be as the change demands.
+/// The number of reads per node that must start after a change is acknowledged, and must reflect it.
 const READS: usize = 20;
 
 fn script(name: &str) -> String {
@@ -30,7 +30,7 @@ async fn ok(client: &SignedClient, operation: &str, body: Value) -> Value {
     answer.json().unwrap()
 }
 
-/// The code and the message of a refusal.
+/// Expects an error, and returns its code and message.
 async fn refused(client: &SignedClient, operation: &str, body: Value) -> (String, String) {
     let answer = client.call(operation, &body).await.unwrap();
     assert!(!answer.status.is_success(), "{operation} {body}: {}", answer.body);
@@ -46,7 +46,7 @@ fn boto3_and_the_aws_cli_use_keys_unchanged() {
     let printed = cluster.python(&[&script("keys.py")]).unwrap().run().unwrap().json().unwrap();
     let arn = printed["Arn"].as_str().unwrap();
 
-    // A secret under that key, by the AWS CLI, at another node than the one that made the key.
+    // Create a secret under that key with the AWS CLI, on a different node from the one that created the key.
     let other = format!("https://{}", cluster.nodes().unwrap()[1].client_addr);
     let cli = AwsCli::start(&cluster).unwrap();
     let aws = |arguments: &[&str]| cli.run(arguments, &[("AWS_ENDPOINT_URL", &other)]).unwrap();
@@ -72,7 +72,7 @@ fn boto3_and_the_aws_cli_use_keys_unchanged() {
     assert_eq!(aliases["Aliases"][0]["AliasName"], "alias/app");
 }
 
-/// One read: the times of its beginning and its answer, and the code; `None` is the value.
+/// One read: its start time, response time and error code. The code is `None` on success.
 #[derive(Clone, Debug)]
 struct Read {
     began: Instant,
@@ -80,7 +80,7 @@ struct Read {
     code: Option<String>,
 }
 
-/// Reads a secret of one node without a pause, and shows how many reads there are.
+/// Reads a secret from one node in a tight loop, and publishes the read count.
 struct Reader {
     node: u64,
     stop: watch::Sender<bool>,
@@ -118,9 +118,9 @@ impl Reader {
     }
 }
 
-/// Waits until each of the readers has begun and ended so many more reads.
+/// Waits until each reader has started and completed `reads` more reads.
 async fn more(readers: &mut [Reader], reads: usize) {
-    // One read more: the first may have begun before.
+    // Wait for one extra read, because the first may already be in flight.
     let wanted: Vec<usize> = readers.iter().map(|reader| *reader.count.borrow() + reads + 1).collect();
     for (reader, wanted) in readers.iter_mut().zip(wanted) {
         let waited = timeout(AT_LAST, reader.count.wait_for(|count| *count >= wanted)).await;
@@ -128,7 +128,7 @@ async fn more(readers: &mut [Reader], reads: usize) {
     }
 }
 
-/// Holds reads between two moments to what they must be, and answers how many there were.
+/// Asserts the outcome of the reads that lie entirely between two instants, and returns their number.
 fn between(reads: &[Read], from: Instant, until: Instant, must: Option<&str>) -> usize {
     let within: Vec<&Read> = reads.iter().filter(|read| read.began >= from && read.ended <= until).collect();
     for read in &within {
@@ -155,7 +155,7 @@ async fn a_disabled_key_opens_nothing_on_any_node_from_its_acknowledgement_on() 
     let mut readers: Vec<Reader> =
         ids.iter().map(|id| Reader::start(*id, cluster.signed(*id).unwrap(), SECRET)).collect();
     let mut rounds = Vec::new();
-    // Each node disables once, and another one enables.
+    // Each node disables the key once, and another node re-enables it.
     for turn in 0..ids.len() {
         more(&mut readers, READS).await;
         let (by, back) = (kms(ids[turn]), kms(ids[(turn + 1) % ids.len()]));
@@ -200,7 +200,7 @@ async fn one_endpoint_serves_both_services_and_takes_no_signature_for_the_other(
         assert!(answer.status.is_success(), "{}", answer.body);
         assert!(answer.headers.contains_key("x-amzn-requestid"));
     }
-    // KMS spells every message with a small letter, also of errors that both have.
+    // KMS always uses a lowercase `message` key, even for errors that it shares with Secrets Manager.
     let answer = kms.call("Frobnicate", &json!({})).await.unwrap();
     assert_eq!(answer.error_code(), "UnknownOperationException");
     let answer = kms.call("DescribeKey", &json!({"KeyId": "alias/none"})).await.unwrap();
@@ -210,7 +210,7 @@ async fn one_endpoint_serves_both_services_and_takes_no_signature_for_the_other(
     let described = refused(&kms, "DescribeKey", json!({})).await;
     assert_eq!(described.0, "ValidationException");
     assert_eq!(refused(&kms, "Encrypt", json!({"KeyId": 7})).await.0, "SerializationException");
-    // A pair that comes twice is refused, not chosen from.
+    // A duplicate JSON key is rejected rather than resolved.
     let twice = kms.request("GenerateRandom", r#"{"NumberOfBytes": 1, "NumberOfBytes": 2}"#);
     let answer = kms.send(kms.sign(twice, now).unwrap()).await.unwrap();
     assert_eq!(answer.error_code(), "SerializationException");
@@ -261,7 +261,7 @@ async fn the_rust_client_and_the_command_use_keys_over_grpc() {
     assert_eq!(opened.plaintext.expose_bytes(), b"hunter2");
     let error = keys.decrypt(Decrypt::new(sealed.ciphertext_blob.clone())).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::InvalidCiphertext));
-    // A ciphertext of one front opens on the other.
+    // A ciphertext from one API decrypts through the other.
     let kms = cluster.signed(cluster.ids().unwrap()[2]).unwrap().kms();
     let blob = STANDARD.encode(&sealed.ciphertext_blob);
     let context = json!({"app": "billing"});

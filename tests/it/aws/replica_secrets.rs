@@ -1,11 +1,10 @@
-//! Replication between the regions of one cluster: what is written in one is in all, at every node, in the same
-//! command.
+//! Tests replication between the regions of one cluster: a single command applies a write to all regions on every node.
 
 use serde_json::{Value, json};
 use testkit::{Cluster, SignedClient};
 use uuid::Uuid;
 
-/// An answer with status 200, and the index of the state that it shows.
+/// Calls an operation, expects success, and returns the response body.
 async fn ok(node: &SignedClient, operation: &str, body: Value) -> Value {
     let answer = node.call(operation, &body).await.unwrap();
     assert!(answer.status.is_success(), "{operation}: {}", answer.body);
@@ -46,7 +45,7 @@ async fn a_replica_shows_its_primary_at_every_node_and_lives_on_without_it() {
     assert_eq!(created["ReplicationStatus"][0]["Status"], "InSync");
     let arn = created["ARN"].as_str().unwrap().replace("us-east-1", "us-west-2");
 
-    // Each write at one node shows in the other region at once, at another node, by name and by ARN.
+    // Each write is immediately visible in the other region on another node, by name and by ARN.
     for (at, text) in ["two", "three", "four"].iter().enumerate() {
         let body = json!({"SecretId": "app/db", "ClientRequestToken": token(), "SecretString": text});
         ok(&east[at], "PutSecretValue", body).await;
@@ -71,7 +70,7 @@ async fn a_replica_shows_its_primary_at_every_node_and_lives_on_without_it() {
         "You can't delete secret app/db that still has replica regions [us-west-2]"
     );
 
-    // The other front, and the command line: one more region, and a taken name.
+    // Over gRPC and the CLI: add another region, and hit a name conflict.
     let body = json!({"Name": "app/db", "ClientRequestToken": token(), "SecretString": "other"});
     ok(&east[0].in_region("eu-west-1"), "CreateSecret", body).await;
     let replicate = ["secret", "replicate", "app/db", "eu-west-1", "--output", "json"];
@@ -85,7 +84,7 @@ async fn a_replica_shows_its_primary_at_every_node_and_lives_on_without_it() {
     let answer = cluster.conclave(remove).run().unwrap().json().unwrap();
     assert_eq!(answer["ReplicationStatus"].as_array().unwrap().len(), 1);
 
-    // A node that starts from its checkpoint has the replica again.
+    // The replica survives a restart from a checkpoint.
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
     cluster.kill_9(&ids[2..]).unwrap();
     cluster.restart(ids[2]).unwrap();

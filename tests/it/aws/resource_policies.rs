@@ -1,5 +1,5 @@
-//! Policies of secrets: the text comes back byte for byte from every node and after every death, is nowhere in the
-//! clear, and is refused when it is none.
+//! A resource policy is returned byte for byte by every node, survives crashes, is never stored in plaintext, and is
+//! rejected if invalid.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::encryption::plaintext_leaks::expect_clean;
 
-/// A policy with an unusual format. `marker` stands in it and nowhere else.
+/// Returns an unusually formatted policy that contains the unique `marker`.
 fn policy(marker: &str, principal: &str) -> String {
     format!(
         "{{\t\"Version\" :\"2012-10-17\", \"Id\":\"{marker}\",\n \"Statement\":[ {{\"Effect\":\"Allow\",\"Principal\":\
@@ -25,14 +25,14 @@ fn broad(marker: &str) -> String {
     policy(marker, r#""*""#)
 }
 
-/// An answer with status 200.
+/// Calls an operation, expects success, and returns the response body.
 async fn ok(node: &SignedClient, operation: &str, body: Value) -> Value {
     let answer = node.call(operation, &body).await.unwrap();
     assert!(answer.status.is_success(), "{operation}: {}", answer.body);
     answer.json().unwrap()
 }
 
-/// The code and the message of a refusal.
+/// Expects an error, and returns its code and message.
 async fn refused(node: &SignedClient, operation: &str, body: Value) -> (String, String) {
     let answer = node.call(operation, &body).await.unwrap();
     assert_eq!(answer.status, 400, "{operation}: {}", answer.body);
@@ -65,7 +65,7 @@ async fn a_policy_is_the_same_at_every_node_and_after_every_death_and_nowhere_in
     let [checkpointed, replaced, deleted, logged, refused_one, validated] =
         ["checkpointed", "replaced", "deleted", "logged", "refused", "validated"].map(marker);
 
-    // A put at one node is at once there at the others, also for a client that replaces or deletes the policy.
+    // Putting, replacing or deleting a policy on one node is immediately visible on the others.
     for name in ["kept", "gone", "late", "window"] {
         create(&nodes[0], name).await;
     }
@@ -77,7 +77,7 @@ async fn a_policy_is_the_same_at_every_node_and_after_every_death_and_nowhere_in
     ok(&nodes[0], "DeleteResourcePolicy", json!({"SecretId": "gone"})).await;
     assert_eq!(policy_of(&nodes[1], "gone").await, None);
 
-    // The other front shows the same bytes, and says no with status 1.
+    // The CLI returns the same bytes over gRPC, and exits 1 when validation fails.
     let run = |arguments: &[&str], stdin: &str| {
         cluster.conclave([&["secret", "policy"], arguments].concat()).stdin(stdin).run().unwrap()
     };
@@ -99,7 +99,7 @@ async fn a_policy_is_the_same_at_every_node_and_after_every_death_and_nowhere_in
     assert!(message.starts_with("This resource policy contains a syntax error. "), "{message}");
     ok(&nodes[2], "DeleteSecret", json!({"SecretId": "window", "RecoveryWindowInDays": 7})).await;
 
-    // One policy is in the checkpoint, one in the log behind it.
+    // One policy is in the checkpoint, and one is in the log after it.
     let markers = [&checkpointed, &replaced, &deleted, &logged, &refused_one, &validated];
     let needles = markers.map(|marker| (marker.split('-').nth(1).unwrap_or_default(), marker.as_str()));
     let scanner = Canary::new(needles).unwrap();
@@ -124,7 +124,7 @@ async fn a_policy_is_the_same_at_every_node_and_after_every_death_and_nowhere_in
         }
     }
 
-    // Behind a deletion window it is there again; behind a forced deletion it is not.
+    // The policy returns with a secret restored within its recovery window, but not after a forced deletion.
     let node = cluster.signed(ids[0]).unwrap();
     let (code, _) = refused(&node, "GetResourcePolicy", json!({"SecretId": "window"})).await;
     assert_eq!(code, "InvalidRequestException");
@@ -137,7 +137,7 @@ async fn a_policy_is_the_same_at_every_node_and_after_every_death_and_nowhere_in
     expect_clean(&cluster, &scanner, "after a restart");
 }
 
-/// boto3 knows the errors by the classes that it makes of the model.
+/// boto3 maps the errors to exception classes that it generates from the model.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn boto3_puts_reads_validates_and_deletes_policies() {

@@ -1,5 +1,5 @@
-//! The operations of a secret's life on both fronts of a real cluster: what AWS answers, code by code and text by text.
-//! What AWS was recorded to answer is in `traces`.
+//! Tests the secret lifecycle over the AWS and gRPC APIs of a real cluster, matching AWS's error codes and messages.
+//! The trace tests cover responses recorded from AWS.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -27,7 +27,7 @@ fn token() -> String {
 async fn both_fronts_answer_as_aws_does() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
-    // Each front at another node, so that both are followers or leader as it comes.
+    // Each API uses a different node, which may be the leader or a follower.
     let mut fronts = [Front::Aws(cluster.signed(ids[0]).unwrap()), Front::Grpc(cluster.secrets(ids[1]).unwrap())];
     for front in &mut fronts {
         let api = &mut Api { prefix: format!("{}/", front.name()), front };
@@ -40,7 +40,7 @@ async fn both_fronts_answer_as_aws_does() {
 }
 
 struct Api<'a> {
-    /// Of all names, so that the fronts do not meet.
+    /// Prepended to all names, so that the runs over the two APIs do not collide.
     prefix: String,
     front: &'a mut Front,
 }
@@ -55,7 +55,7 @@ impl Api<'_> {
         answer.unwrap_or_else(|refused| panic!("{operation} {body} over {}: {refused:?}", self.front.name()))
     }
 
-    /// Expects a refusal: the code, and a part of the text.
+    /// Expects an error with `code` whose message contains `message`.
     async fn refused(&mut self, operation: &str, body: Value, code: &str, message: &str) {
         let shown = body.to_string().chars().take(300).collect::<String>();
         let place = format!("{operation} {shown} over {}", self.front.name());
@@ -88,7 +88,7 @@ impl Api<'_> {
         self.ok("DescribeSecret", json!({"SecretId": self.named(name)})).await
     }
 
-    /// The labels of a version, sorted; empty for one that is hidden or not there.
+    /// Returns the sorted staging labels of a version, or none if the version is hidden or missing.
     async fn labels(&mut self, name: &str, version: &str) -> Vec<String> {
         let described = self.describe(name).await;
         let labels = described["VersionIdsToStages"][version].as_array().cloned().unwrap_or_default();
@@ -99,7 +99,7 @@ impl Api<'_> {
 
     async fn a_secret_lives_and_dies(&mut self) {
         let name = self.named("life");
-        // Without a value: no version, and a description of four members.
+        // A secret without a value has no version, and its description has four fields.
         let created = self.ok("CreateSecret", json!({"Name": name, "ClientRequestToken": token()})).await;
         assert_eq!(members(&created), ["ARN", "Name"]);
         let arn = created["ARN"].as_str().unwrap().to_owned();
@@ -111,14 +111,14 @@ impl Api<'_> {
         let no_value = format!("{} value for staging label: AWSCURRENT", NOT_FOUND.trim_end_matches('.'));
         self.refused("GetSecretValue", json!({"SecretId": name}), "ResourceNotFoundException", &no_value).await;
 
-        // The first version gets AWSCURRENT too, whatever it is given.
+        // The first version always gets AWSCURRENT in addition to the requested labels.
         let first = self.put("life", "one", Some(&["AWSPENDING"])).await;
         assert_eq!(self.labels("life", &first).await, ["AWSCURRENT", "AWSPENDING"]);
         let got = self.ok("GetSecretValue", json!({"SecretId": name})).await;
         assert_eq!(members(&got), ["ARN", "CreatedDate", "Name", "SecretString", "VersionId", "VersionStages"]);
         assert_eq!((&got["SecretString"], &got["VersionId"], &got["ARN"]), (&json!("one"), &json!(first), &json!(arn)));
 
-        // By ARN and by ARN without its suffix; not by a prefix of the name.
+        // A full or partial ARN identifies the secret, but a name prefix does not.
         for id in [arn.as_str(), &arn[..arn.len() - 7]] {
             assert_eq!(self.ok("GetSecretValue", json!({"SecretId": id})).await["SecretString"], "one");
         }
@@ -127,7 +127,7 @@ impl Api<'_> {
             self.refused("GetSecretValue", json!({"SecretId": id}), "ResourceNotFoundException", NOT_FOUND).await;
         }
 
-        // Bytes take the place of a text, the change shows, and the read leaves its day.
+        // A binary value replaces a string. The change is visible, and a read updates the last-accessed date.
         let before = self.describe("life").await;
         let bytes = STANDARD.encode([0u8, 255, 1]);
         let binary = json!({"SecretId": name, "ClientRequestToken": token(), "SecretBinary": bytes});
@@ -140,7 +140,7 @@ impl Api<'_> {
         assert!(after["LastChangedDate"].as_f64() > before["LastChangedDate"].as_f64(), "{before} {after}");
         assert_eq!(after["CreatedDate"], before["CreatedDate"]);
 
-        // Scheduled: gone for use, there to be described, listed on demand only.
+        // A secret scheduled for deletion is unusable, but can be described and is listed on request.
         let deleted = self.ok("DeleteSecret", json!({"SecretId": name, "RecoveryWindowInDays": 7})).await;
         assert_eq!(members(&deleted), ["ARN", "DeletionDate", "Name"]);
         assert!(self.describe("life").await["DeletedDate"].is_number());
@@ -150,7 +150,7 @@ impl Api<'_> {
         let planned = json!({"Filters": filter, "IncludePlannedDeletion": true});
         assert_eq!(self.ok("ListSecrets", planned).await["SecretList"].as_array().unwrap().len(), 1);
 
-        // Forced: the name is free at once, and the new secret is another one.
+        // A forced deletion frees the name immediately, and a new secret with that name is distinct.
         let forced = json!({"SecretId": name, "ForceDeleteWithoutRecovery": true});
         self.ok("DeleteSecret", forced.clone()).await;
         self.refused("DescribeSecret", json!({"SecretId": name}), "ResourceNotFoundException", NOT_FOUND).await;
@@ -158,7 +158,7 @@ impl Api<'_> {
         assert_ne!(again["ARN"], json!(arn));
         self.refused("GetSecretValue", json!({"SecretId": arn}), "ResourceNotFoundException", NOT_FOUND).await;
         self.ok("DeleteSecret", forced.clone()).await;
-        // Of a secret that is not there, too.
+        // A forced deletion also succeeds for a missing secret.
         let missing = self.ok("DeleteSecret", forced).await;
         assert_eq!(missing["Name"], json!(name));
     }
@@ -200,12 +200,12 @@ impl Api<'_> {
         }
         assert_eq!(paged, expected.iter().rev().cloned().collect::<Vec<_>>());
 
-        // A page's token is for its request.
+        // A pagination token is only valid for the request that produced it.
         let page = self.ok("ListSecrets", json!({"Filters": filters, "MaxResults": 2})).await;
         let foreign = json!({"MaxResults": 2, "NextToken": page["NextToken"]});
         self.refused("ListSecrets", foreign, "InvalidNextTokenException", "").await;
 
-        // All values of a filter, any filter; `!` negates; the prefix of a name is case-sensitive.
+        // Values within a filter are ORed and filters are ANDed. `!` negates, and name prefixes are case-sensitive.
         let both = json!({"Filters": [{"Key": "name", "Values": [self.named("list/1"), self.named("list/3")]}]});
         assert_eq!(names(&self.ok("ListSecrets", both).await), [expected[1].clone(), expected[3].clone()]);
         let but = json!({"Filters": [
@@ -334,7 +334,7 @@ impl Api<'_> {
         for (operation, body, code, text) in cases {
             self.refused(operation, body, code, &text).await;
         }
-        // Refusals change nothing.
+        // Rejected requests change nothing.
         let got = self.ok("GetSecretValue", json!({"SecretId": name})).await;
         assert_eq!((&got["SecretString"], &got["VersionId"]), (&json!("value"), &json!(used)));
         self.refused("DescribeSecret", json!({"SecretId": missing}), not_found, NOT_FOUND).await;
@@ -343,7 +343,7 @@ impl Api<'_> {
     }
 }
 
-/// The members of `more` over those of `body`; null takes one away.
+/// Merges the fields of `more` into `body`. A null removes the field.
 fn with(mut body: Value, more: Value) -> Value {
     let members = body.as_object_mut().unwrap();
     for (name, value) in more.as_object().unwrap() {
@@ -362,7 +362,7 @@ fn members(object: &Value) -> Vec<&str> {
     names
 }
 
-/// Mistakes that only a request in JSON can have.
+/// Checks errors that are specific to JSON requests.
 async fn malformed_requests_are_refused(client: &SignedClient) {
     let now = std::time::SystemTime::now();
     for (operation, body, code) in [
@@ -381,7 +381,7 @@ async fn malformed_requests_are_refused(client: &SignedClient) {
             "{operation} {body}"
         );
     }
-    // A member that is not known is passed over.
+    // Unknown fields are ignored.
     let body = json!({"SecretId": "not/there", "Unknown": {"a": [1, null]}});
     let answer = client.call("DescribeSecret", &body).await.unwrap();
     assert_eq!(answer.error_code(), "ResourceNotFoundException");
@@ -390,7 +390,7 @@ async fn malformed_requests_are_refused(client: &SignedClient) {
     let request = client.sign(client.request("PutSecretValue", &huge), now).unwrap();
     match client.send(request).await {
         Ok(answer) => assert_eq!(answer.status, StatusCode::PAYLOAD_TOO_LARGE),
-        // The server may close before it has read the request that it refuses.
+        // The server may close the connection before it has read the whole request.
         Err(_closed) => {}
     }
     let answer = client.call("ListSecrets", &json!({})).await.unwrap();

@@ -1,4 +1,4 @@
-//! Requests that are not signed as they should be, each with AWS's own code; the signer is AWS's.
+//! Incorrectly signed requests fail with AWS's error codes. The tests use AWS's own signer.
 
 use std::time::{Duration, SystemTime};
 
@@ -63,7 +63,7 @@ async fn a_request_that_is_not_signed_as_it_should_be_gets_awss_own_code() {
         let answer = sent(elsewhere.sign(request(), now).unwrap()).await.unwrap();
         assert_eq!(answer.status, StatusCode::BAD_REQUEST, "a region that the cluster does not serve: {}", answer.body);
 
-        // Another region of the cluster is another namespace.
+        // Each region of the cluster is a separate namespace.
         let other_region = good.in_region("eu-west-1");
         refused(&sent(other_region.sign(request(), now).unwrap()).await.unwrap(), "ResourceNotFoundException");
     }

@@ -1,5 +1,5 @@
-//! Sessions: begun by clients of AWS with MFA and with tokens of an identity provider, good on every node, and over on
-//! every node at once.
+//! Tests STS sessions that AWS clients start with MFA or web identity tokens. A session is valid on every node, and is
+//! revoked on all nodes at once.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -23,7 +23,7 @@ use testkit::{Canary, Cluster, SignedClient, scaled};
 
 use crate::encryption::plaintext_leaks::expect_clean;
 
-/// Number of times that the sessions of a role are revoked.
+/// The number of times that a role's sessions are revoked. Override with `CONCLAVE_TEST_ENDED_SESSIONS`.
 const REVOCATIONS: usize = 20;
 const READ: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*",
     "Action":["secretsmanager:GetSecretValue","sts:AssumeRole"]}}"#;
@@ -64,7 +64,7 @@ async fn sessions_of_every_kind_begin_anywhere_and_end_everywhere() {
     login(&cluster, &account);
 }
 
-/// A user who may read secrets and assume roles: its account, and the client that it has.
+/// Creates a user who may read secrets and assume roles. Returns the account ID and the user's client.
 async fn user(cluster: &Cluster) -> (String, SignedClient) {
     let identity = cluster.client().unwrap().identity();
     let user_name = "ann".to_owned();
@@ -83,7 +83,7 @@ async fn user(cluster: &Cluster) -> (String, SignedClient) {
     (arn.split(':').nth(4).unwrap().to_owned(), client)
 }
 
-/// A role that may read secrets, and whom its trust policy lets in.
+/// Creates a role that may read secrets, with the given trust policy.
 async fn role(cluster: &Cluster, name: &str, trust: Value) {
     let identity = cluster.client().unwrap().identity();
     let request = CreateRoleRequest {
@@ -100,7 +100,7 @@ async fn role(cluster: &Cluster, name: &str, trust: Value) {
     identity.put_role_policy(request).await.unwrap();
 }
 
-/// The clients of all nodes in the session that an answer of STS begins.
+/// Returns a client for each node that uses the session credentials in an STS response.
 fn in_session(cluster: &Cluster, answer: &Answer) -> Vec<SignedClient> {
     let [id, secret, token] =
         ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| answer.element(name).unwrap());
@@ -130,12 +130,12 @@ async fn revoked_at_once(cluster: &Cluster, account: &str, user: &SignedClient) 
     }
 }
 
-/// An identity provider that signs tokens by RS256, as Kubernetes does.
+/// An identity provider that signs tokens with RS256, as Kubernetes does.
 struct Provider(RsaKeyPair);
 
 impl Provider {
     fn jwks(&self) -> Value {
-        // DER: a sequence of two numbers, of 257 and of 3 bytes.
+        // The key is a DER sequence of two integers, of 257 and 3 bytes.
         let key = self.0.public_key().as_ref();
         let [modulus, exponent] = [&key[9..265], &key[267..]].map(|number| URL_SAFE_NO_PAD.encode(number));
         json!({"keys": [{"kty": "RSA", "use": "sig", "alg": "RS256", "kid": "1", "n": modulus, "e": exponent}]})
@@ -171,7 +171,7 @@ async fn web_identity(cluster: &Cluster, account: &str) {
     role(cluster, "pod", trust).await;
     let arn = format!("arn:aws:iam::{account}:role/pod");
 
-    // The user's own program as a pod runs it: it has nothing but a file with a token.
+    // Run an unmodified user program as a pod would, with only a token file.
     let file = cluster.dir().join("token");
     fs::write(&file, format!("{}\n", provider.token("1", &claims(|_| ())))).unwrap();
     cluster
@@ -223,7 +223,7 @@ async fn web_identity(cluster: &Cluster, account: &str) {
     }
 }
 
-/// A user with a certificate of its own logs in with a role, and the commands that follow are the role's.
+/// Checks that after a certificate user logs in with a role, later commands run as that role.
 fn login(cluster: &Cluster, account: &str) {
     let conclave = |arguments: &[&str]| cluster.conclave(arguments).run().unwrap();
     let uri = "spiffe://corp/ann";

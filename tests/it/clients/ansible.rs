@@ -1,4 +1,4 @@
-//! Ansible's modules for AWS, unmodified.
+//! Runs the unmodified Ansible modules for AWS against a cluster.
 
 use testkit::Cluster;
 use testkit::provision::source_root;

@@ -1,5 +1,4 @@
-//! The contracts that scripts and people rely on: `conclave dev`, its files, and the commands' outputs and exit
-//! statuses.
+//! Tests the interfaces that scripts and users rely on: `conclave dev`, its files, and command output and exit codes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -31,7 +30,7 @@ async fn dev_keeps_its_contract() {
     stopping_dev_stops_every_node(&mut cluster);
     drop(cluster);
 
-    // The cluster resumes with the same addresses, credentials and data; the number of nodes is the directory's.
+    // The cluster resumes with the same addresses, credentials and data. The node count comes from the directory.
     let cluster = Cluster::start_in(dir.path(), &[]).unwrap();
     let after = cluster.nodes().unwrap();
     let addresses = |nodes: &[testkit::Node]| -> Vec<(u64, String, String)> {
@@ -76,7 +75,7 @@ fn commands_end_with_ok_refused_or_usage() {
     let cluster = Cluster::start(1).unwrap();
     let run = |arguments: &[&str], stdin: &str| cluster.conclave(arguments).stdin(stdin).run().unwrap();
 
-    // The life of a secret, by hand.
+    // Walk a secret through its lifecycle.
     assert_eq!(run(&["secret", "create", "a", "--description", "d", "--tag", "k=v"], "first").code, OK);
     assert_eq!(run(&["secret", "get", "a"], "").stdout.trim_end(), "first");
     assert_eq!(run(&["secret", "put", "a"], "second").code, OK);
@@ -92,12 +91,12 @@ fn commands_end_with_ok_refused_or_usage() {
     assert_eq!(run(&["secret", "get", "a"], "").stdout.trim_end(), "from a file");
     assert_eq!(run(&["secret", "delete", "a", "--force"], "").code, OK);
 
-    // Refused: the server's word goes to standard error.
+    // The server's error message goes to stderr.
     let gone = run(&["secret", "get", "a"], "");
     assert_eq!((gone.code, gone.stdout.as_str()), (NOT_FOUND, ""));
     assert!(gone.stderr.contains("ResourceNotFoundException"), "{}", gone.stderr);
 
-    // A value on the command line is refused, with the reason, and not repeated.
+    // A value passed as an argument is rejected with an explanation, and is not echoed.
     for arguments in [
         &["secret", "create", "b", "hunter2"][..],
         &["secret", "put", "b", "--value", "hunter2"],
@@ -203,7 +202,7 @@ fn status_and_digest_speak_of_every_node(cluster: &Cluster) {
     .unwrap();
 }
 
-/// The status once so many nodes answer, and one of them leads. A busy node may answer too late for one status.
+/// Waits for a status with `reachable` nodes and a leader. A busy node may miss a single status request.
 fn status_with(cluster: &Cluster, reachable: usize) -> Value {
     until(&format!("{reachable} nodes in the status"), PATIENCE, || {
         let status = cluster.conclave(["cluster", "status", "--output", "json"]).run()?.json()?;
@@ -220,13 +219,13 @@ async fn restart_node_starts_only_the_dead(cluster: &Cluster) {
     let pids = || cluster.nodes().unwrap().iter().map(|node| node.pid).collect::<Vec<_>>();
     let id = cluster.leader(None).await.unwrap();
 
-    // A live node is left alone.
+    // A running node is left alone.
     let before = pids();
     assert_eq!(cluster.restart_command(id).run().unwrap().code, OK);
     assert_eq!(pids(), before);
     assert!(is_alive(cluster.node(id).unwrap().pid));
 
-    // A dead node stays dead until it is started again; the others go on, and status shows it all the same.
+    // A killed node stays down until it is restarted. The others keep serving, and the status still lists it.
     cluster.kill_9(&[id]).unwrap();
     put(cluster, "without-one", "value");
     status_with(cluster, 2);
@@ -238,7 +237,7 @@ async fn restart_node_starts_only_the_dead(cluster: &Cluster) {
     std::net::TcpStream::connect(&node.client_addr).unwrap();
     cluster.settled().await.unwrap();
 
-    // Without a quorum, too: it does not wait for one.
+    // Restarting also works without a quorum, because the command does not wait for one.
     let ids = cluster.ids().unwrap();
     cluster.kill_9(&ids).unwrap();
     assert_eq!(cluster.restart_command(ids[0]).run().unwrap().code, OK);
@@ -251,7 +250,7 @@ fn stopping_dev_stops_every_node(cluster: &mut Cluster) {
     let nodes = cluster.nodes().unwrap();
     assert_eq!(cluster.terminate().unwrap(), OK);
     for node in nodes {
-        // Restarted nodes are not children of `dev`. It stops them all the same, and waits for none of ours.
+        // Restarted nodes are not children of `dev`. It stops them anyway, but cannot reap them, so poll.
         until("the end of a node", PATIENCE, || Ok((!is_alive(node.pid)).then_some(()))).unwrap();
         signal(node.pid, Signal::KILL);
     }

@@ -1,4 +1,4 @@
-//! The `conclave` command in the hands of people: access keys, remembered clusters, and errors that help on.
+//! Tests CLI usability: access keys, saved clusters and helpful errors.
 
 use serde_json::{Value, json};
 use testkit::{Cluster, Finished};
@@ -9,9 +9,9 @@ const USAGE: Option<i32> = Some(2);
 const NOT_FOUND: Option<i32> = Some(4);
 const SEALED: Option<i32> = Some(5);
 
-/// Variables that name the cluster and the certificate. An empty one counts as not set.
+/// The variables that select the cluster and the client certificate. An empty value counts as unset.
 const OF_CONCLAVE: [&str; 4] = ["CONCLAVE_ENDPOINTS", "CONCLAVE_CA", "CONCLAVE_CERT", "CONCLAVE_KEY"];
-/// The same for AWS's tools.
+/// The equivalent variables for AWS tools.
 const OF_AWS: [&str; 4] = ["AWS_ENDPOINT_URL", "AWS_CA_BUNDLE", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 
 fn run(cluster: &Cluster, arguments: &[&str], variables: &[(&str, &str)]) -> Finished {
@@ -22,7 +22,7 @@ fn without(names: &[&'static str]) -> Vec<(&'static str, &'static str)> {
     names.iter().map(|name| (*name, "")).collect()
 }
 
-/// Makes a user who may read secrets; the access key.
+/// Creates a user who may read secrets, and returns the user's access key.
 fn user(cluster: &Cluster, name: &str) -> [String; 2] {
     let policy = json!({"Version": "2012-10-17", "Statement": [
         {"Effect": "Allow", "Action": "secretsmanager:GetSecretValue", "Resource": "*"},
@@ -44,7 +44,7 @@ fn an_access_key_is_enough_and_is_remembered_without_its_secret() {
     let key = [("AWS_ACCESS_KEY_ID", id.as_str()), ("AWS_SECRET_ACCESS_KEY", &secret)];
     let who = |done: &Finished| done.stdout.trim_end().rsplit('/').next().unwrap_or_default().to_owned();
 
-    // With a certificate beside it, the certificate counts as ever, and the command says so.
+    // A configured certificate takes precedence over the access key, and the command says so.
     let both = run(&cluster, &["whoami"], &key);
     assert!(both.stdout.ends_with(":root\n") && both.stderr.contains("user/billing"), "{both:?}");
     let same = run(&cluster, &["whoami"], &[]);
@@ -59,7 +59,7 @@ fn an_access_key_is_enough_and_is_remembered_without_its_secret() {
     let refused = run(&cluster, &["secret", "get", "prod/db"], &wrong);
     assert!(refused.code == REFUSED && refused.stderr.contains("InvalidSignatureException"), "{refused:?}");
 
-    // The name of the cluster is all that another shell needs. Its file has no secret.
+    // Another shell needs only the cluster name. The saved file contains no secret.
     run(&cluster, &["login", "--cluster", "prod"], &alone).success().unwrap();
     let nothing = [without(&OF_CONCLAVE), without(&OF_AWS)].concat();
     let remembered = run(&cluster, &["whoami", "--output", "json"], &nothing).json().unwrap();

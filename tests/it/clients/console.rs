@@ -1,4 +1,4 @@
-//! The web console in Chromium, and the commands that share its operations. The steps in the browser are in
+//! Tests the web console in Chromium, and the commands that share its operations. The browser scripts are in
 //! `clients/javascript/console`.
 #![expect(clippy::print_stdout, reason = "the figures of a run stand in its output")]
 
@@ -12,14 +12,15 @@ use testkit::{Canary, Cluster, scaled, tool};
 use tokio::task::JoinSet;
 use types::ErrorCode;
 
-/// A part of values and passwords.
+/// A marker embedded in values and passwords.
 const CANARY: &str = "canary-of-the-console";
-/// Secrets in the long list.
+/// The number of secrets in the long list. Override with `CONCLAVE_TEST_CONSOLE_SECRETS`.
 const MANY: usize = 1_020;
-/// Distance between the random principals whose access is compared with `policy explain`. The scale divides it.
+/// The sampling stride over the random principals whose access is compared with `policy explain`. Override with
+/// `CONCLAVE_TEST_CONSOLE_EVERY`.
 const EVERY: usize = 3;
 
-/// Runs a script, and then searches the data and the logs of the nodes for the canary.
+/// Runs a browser script, then scans the nodes' data and logs for the canary.
 fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
     let screens = Path::new(env!("CARGO_TARGET_TMPDIR")).join("console");
     std::fs::create_dir_all(&screens).unwrap();
@@ -35,7 +36,7 @@ fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
         ("CANARY", Path::new(CANARY)),
     ];
     let program = cluster.javascript(&[&script]).unwrap().args(arguments).envs(variables);
-    // A browser takes longer than `run` waits.
+    // A browser run can exceed the timeout of `run`.
     let done = program.command().output().unwrap();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     let scan =
@@ -148,7 +149,7 @@ fn versions_are_listed_compared_and_rolled_back_by_their_numbers() {
     write("secret create prod/db", r#"{"user":"app","password":"one"}"#);
     write("secret put prod/db", r#"{"user":"app","password":"two","port":5432}"#);
     write("secret create stage/db", r#"{"user":"app","password":"one"}"#);
-    // The authors are in the checkpoint.
+    // Version authors survive a restart from a checkpoint.
     run("cluster snapshot").success().unwrap();
     cluster.kill_9(&[1]).unwrap();
     cluster.restart(1).unwrap();

@@ -1,4 +1,4 @@
-//! The Rust client finds a node that serves.
+//! The Rust client fails over to an available node.
 
 use client::{CreateSecret, PutSecretValue, SecretValue};
 use testkit::Cluster;
@@ -11,7 +11,7 @@ async fn a_service_does_not_notice_that_a_node_is_gone() {
     let first = CreateSecret::new("failover").value(SecretValue::string("0"));
     client.create_secret(first).await.unwrap();
 
-    // Each node in turn, the leader among them; one client all the time.
+    // Kill each node in turn, including the leader, and use the same client throughout.
     for (round, id) in cluster.ids().unwrap().into_iter().enumerate() {
         cluster.kill_9(&[id]).unwrap();
         let read = client.get_secret_value("failover").await.unwrap();
@@ -22,7 +22,7 @@ async fn a_service_does_not_notice_that_a_node_is_gone() {
         cluster.settled().await.unwrap();
     }
 
-    // One node of three has no quorum: a definite answer, and no wrong one.
+    // One node out of three has no quorum, so the client gets a definite error rather than a wrong result.
     let ids = cluster.ids().unwrap();
     cluster.kill_9(&ids[1..]).unwrap();
     let alone = cluster.client_at(ids[0]).unwrap();

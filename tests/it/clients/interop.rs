@@ -1,4 +1,5 @@
-//! Unmodified clients: the user's own program, the AWS CLI, boto3, gRPC from another language, our own two.
+//! Tests unmodified clients: an existing user program, the AWS CLI, boto3, gRPC from another language, and our own two
+//! clients.
 
 use anyhow::Result;
 use serde_json::Value;
@@ -14,7 +15,7 @@ const SECRET: &str = "my-twitter-api-key";
 fn every_client_reads_and_rewrites_one_secret_through_every_node() {
     let cluster = Cluster::start(3).unwrap();
 
-    // The user's own program, which knows nothing of Conclave, and the secret made by the AWS CLI.
+    // The AWS CLI creates the secret, and a user program that is unaware of Conclave reads it.
     let created = cluster
         .aws(&[
             "secretsmanager",
@@ -41,7 +42,7 @@ fn every_client_reads_and_rewrites_one_secret_through_every_node() {
         }
     }
 
-    // The CLI's own pager walks over pages, and its waiters for errors know our codes.
+    // The AWS CLI paginates, and its error handling recognizes our error codes.
     let listed = cluster.aws(&["secretsmanager", "list-secrets", "--page-size", "1"]).unwrap().run().unwrap();
     assert_eq!(listed.json().unwrap()["SecretList"].as_array().unwrap().len(), 1);
     let missing = cluster.aws(&["secretsmanager", "get-secret-value", "--secret-id", "nope"]).unwrap().run().unwrap();
@@ -69,12 +70,12 @@ const ALL: &[Client] = &[Client::AwsCli, Client::Boto3, Client::Rust, Client::Py
 
 struct Clients<'a> {
     cluster: &'a Cluster,
-    /// The folder of the Python code that was generated from `proto/`.
+    /// The directory with the Python code generated from `proto/`.
     generated: TempDir,
 }
 
 impl Clients<'_> {
-    /// Reads the secret at one node, then writes `next` there, and answers what was read.
+    /// Reads the secret from one node, writes `next` to the same node, and returns the old value.
     fn rewrite(&self, client: Client, address: &str, next: &str) -> Result<String> {
         let at = |program: Program| {
             program.envs([("AWS_ENDPOINT_URL", format!("https://{address}").as_str()), ("CONCLAVE_ENDPOINTS", address)])
@@ -104,7 +105,7 @@ impl Clients<'_> {
             Client::Rust => {
                 let example = self.cluster.provision().beside_binary("examples/rewrite_secret")?;
                 let printed = at(self.cluster.program(example).args([SECRET]).stdin(next)).run()?.success()?;
-                // The example that the README shows reads what this one wrote.
+                // The README example reads what this client wrote.
                 let shown = self.cluster.provision().beside_binary("examples/get_secret")?;
                 let read = at(self.cluster.program(shown).args([SECRET])).run()?.success()?;
                 assert_eq!(read.trim_end(), next);

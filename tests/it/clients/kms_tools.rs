@@ -1,4 +1,4 @@
-//! Third-party programs that keep their keys in the cluster's KMS, unmodified.
+//! Tests unmodified third-party software that keeps its keys in the cluster's KMS.
 
 use std::fs;
 

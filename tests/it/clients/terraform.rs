@@ -1,4 +1,4 @@
-//! Terraform and its AWS provider, unmodified.
+//! Runs unmodified Terraform and its AWS provider against a cluster.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -8,10 +8,10 @@ use serde_json::json;
 use testkit::provision::source_root;
 use testkit::{Cluster, PATIENCE, Program, SignedClient, tool, until};
 
-/// The variable that names running providers. A provider prints it when it listens.
+/// The variable that points Terraform to running providers. A provider prints its value once it is listening.
 const PROVIDERS_VARIABLE: &str = "TF_REATTACH_PROVIDERS";
 
-/// Receivers that the configuration subscribes. Its alarms have their actions disabled, so nothing is sent to them.
+/// The receivers that the configuration subscribes. Its alarms have their actions disabled, so nothing is sent to them.
 const WEBHOOK: &str = "https://localhost:9/alarms";
 const RECEIVERS: [(&str, &str); 3] = [
     ("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']"),
@@ -22,8 +22,8 @@ const RECEIVERS: [(&str, &str); 3] = [
     ),
 ];
 
-/// The AWS provider, started once as its developers start it. Terraform would read its whole gigabyte and start it
-/// several times for each command.
+/// The AWS provider, started once in debug mode. Otherwise Terraform would read the gigabyte-sized binary and start it
+/// several times per command.
 struct Provider(Child);
 
 impl Drop for Provider {
@@ -37,7 +37,7 @@ struct Terraform<'a> {
     cluster: &'a Cluster,
     folder: PathBuf,
     work: tempfile::TempDir,
-    /// The value of [`PROVIDERS_VARIABLE`], once the provider runs.
+    /// The value of [`PROVIDERS_VARIABLE`], once the provider is running.
     providers: String,
     provider: Option<Provider>,
 }
@@ -57,7 +57,7 @@ impl<'a> Terraform<'a> {
     }
 
     fn start_provider(&mut self) {
-        // The folders name the registry, the provider, its version and the machine.
+        // The nested directories are the registry, the provider, its version and the platform.
         let mut path = self.folder.join("plugins");
         while path.is_dir() {
             path = fs::read_dir(&path).unwrap().next().unwrap().unwrap().path();
@@ -77,10 +77,11 @@ impl<'a> Terraform<'a> {
     }
 
     fn with_environment(&self, path: PathBuf) -> Program {
-        // The CA is named in the configuration alone. `AWS_ENDPOINT_URL` stays, so that a service without an entry under
+        // Only the configuration specifies the CA. `AWS_ENDPOINT_URL` stays set, so that a service missing from
         // `endpoints` cannot reach AWS.
         let program = self.cluster.program(path).envs([("AWS_CA_BUNDLE", "")]);
-        // Each command reads the schema of the whole provider, and would spend most of its time on collecting garbage.
+        // Each command loads the provider's whole schema, and would otherwise spend most of its time in garbage
+        // collection.
         program.envs([("GOGC", "400")]).in_directory(self.work.path())
     }
 
@@ -93,12 +94,12 @@ impl<'a> Terraform<'a> {
             .args([command, "-no-color"])
     }
 
-    /// Runs a command that changes something, and answers what it says. Before it changes anything, it shows its plan.
+    /// Runs a mutating command and returns its output, which starts with the plan.
     fn run(&self, command: &str, password: &str, arguments: &[&str]) -> String {
         self.program(command, password).args(["-auto-approve"]).args(arguments).run().unwrap().success().unwrap()
     }
 
-    /// Demands that Terraform finds nothing to change.
+    /// Asserts that Terraform plans no changes.
     fn has_nothing_to_do(&self, password: &str) {
         let planned = self.program("plan", password).args(["-detailed-exitcode"]).run().unwrap();
         assert_eq!(planned.code, Some(0), "{}{}", planned.stdout, planned.stderr);
@@ -127,7 +128,7 @@ async fn a_plan_is_applied_changed_and_destroyed() {
     ] {
         assert!(updated.contains(&format!("{resource} will be updated in-place")), "{resource}: {updated}");
     }
-    // The policies still name the user who is gone, by her unique id. Terraform sees that, and puts them again.
+    // The policies still refer to the deleted user by unique ID. Terraform detects the drift and reapplies them.
     let applied = terraform.run("apply", "a longer password", &[]);
     for policy in ["aws_iam_role.app", "aws_kms_key.app", "aws_secretsmanager_secret_policy.db"] {
         assert!(applied.contains(&format!("{policy} will be updated in-place")), "{policy}: {applied}");
@@ -141,7 +142,7 @@ async fn a_plan_is_applied_changed_and_destroyed() {
     assert_eq!((read(&here).await, read(&abroad).await), (None, None));
 }
 
-/// The value of the plan's secret; `None` when it is not there.
+/// Returns the value of the plan's secret, or `None` if it does not exist.
 async fn read(node: &SignedClient) -> Option<String> {
     let answer = node.call("GetSecretValue", &json!({"SecretId": "terraform/db"})).await.unwrap();
     let json = answer.json().unwrap();

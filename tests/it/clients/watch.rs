@@ -1,4 +1,4 @@
-//! A watcher learns of every change, whichever nodes die, and of nothing that it may not see.
+//! A watcher receives every change despite node crashes, and nothing that it is not authorized to see.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
@@ -27,17 +27,17 @@ use crate::encryption::plaintext_leaks::expect_clean;
 const WRITES: usize = 150;
 /// Times that a permission is taken away.
 const REVOCATIONS: usize = 5;
-/// Watched secrets, unless there are more writes than so many to each.
+/// The minimum number of watched secrets. More are used if the writes per secret would exceed the limit below.
 const SECRETS: usize = 20;
 const WRITES_TO_EACH: usize = 100;
-/// Versions that a secret may have, for those that get more writes by chance.
+/// A raised version quota, for secrets that happen to get more writes.
 const VERSIONS: u64 = 1_000;
 const PREFIX: &str = "watched/";
-/// Name of the secret that ends a watch.
+/// The sentinel secret that ends a watch.
 const END: &str = "watched/end";
-/// Time without a message after which a node is given up.
+/// The idle time after which the watcher gives up on a node.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Time for what must come some time.
+/// The timeout for an event that must happen eventually.
 const AT_LAST: Duration = Duration::from_mins(2);
 const URI: &str = "spiffe://corp/ann";
 const ALLOW: &str = r#"{"Version":"2012-10-17","Statement":
@@ -49,7 +49,7 @@ fn nodes(cluster: &Cluster) -> Nodes {
     cluster.ids().unwrap().iter().map(|id| cluster.secrets(*id).unwrap()).collect()
 }
 
-/// Gives a secret another value, on one node after the other until one has done it. Answers the version.
+/// Puts a new value, trying each node until one succeeds. Returns the version ID.
 async fn put(nodes: &Nodes, name: &str, value: &str) -> String {
     let token = Uuid::new_v4().to_string();
     let until = Instant::now() + AT_LAST;
@@ -69,15 +69,15 @@ async fn create(nodes: &Nodes, name: &str) {
     nodes[0].clone().create_secret(request).await.unwrap();
 }
 
-/// A watcher that goes on by itself on another node.
+/// A watcher that automatically resumes on another node.
 struct Follower {
     nodes: Nodes,
     at: usize,
     request: pb::WatchSecretsRequest,
     stream: Option<Streaming<pb::WatchSecretsResponse>>,
-    /// Current versions by name.
+    /// The current version of each secret.
     known: BTreeMap<String, String>,
-    /// Names of which the last stream has told.
+    /// The secret names received on the latest stream.
     told: Vec<String>,
     resets: usize,
 }
@@ -92,7 +92,7 @@ impl Follower {
         Self { nodes, at: 0, request, stream: None, known: BTreeMap::new(), told: Vec::new(), resets: 0 }
     }
 
-    /// Begins a stream on the next node that answers.
+    /// Opens a stream on the next available node.
     async fn begin(&mut self) -> Streaming<pb::WatchSecretsResponse> {
         loop {
             self.at += 1;
@@ -148,7 +148,7 @@ impl Follower {
     }
 }
 
-/// `conclave secret watch` under way. It is killed when this is dropped.
+/// A running `conclave secret watch`, killed on drop.
 struct Printing {
     process: Child,
     lines: mpsc::UnboundedReceiver<String>,
@@ -164,7 +164,7 @@ impl Printing {
         Self { process, lines }
     }
 
-    /// The lines up to the first one that ends so.
+    /// Reads lines up to the first one that ends with `end`.
     async fn until(&mut self, end: &str) -> Vec<String> {
         let mut lines = Vec::new();
         while !lines.last().is_some_and(|line: &String| line.ends_with(end)) {
@@ -174,7 +174,7 @@ impl Printing {
         lines
     }
 
-    /// Interrupts the command as Ctrl-C does; its exit status.
+    /// Interrupts the command as Ctrl-C does, and returns its exit code.
     async fn interrupt(mut self) -> Option<i32> {
         signal(self.process.id(), Signal::INT);
         let end = async { while self.lines.recv().await.is_some() {} };
@@ -201,14 +201,14 @@ async fn the_command_prints_each_change_while_nodes_die_until_it_is_interrupted(
         create(&nodes, name).await;
     }
     let mut text = Printing::start(&cluster, &["--prefix", PREFIX]);
-    // The first watch of a cluster begins the history of changes, and no index before that is one to go on from.
+    // The cluster's first watch starts the change history, so a watch cannot resume from any earlier index.
     text.until("").await;
     let mut version = put(&nodes, KEPT, "second").await;
     let line = text.until(&version).await.pop().unwrap();
     let (after, change) = line.split_once(' ').unwrap();
     assert_eq!(change, format!("changed {KEPT} {version}"));
 
-    // One of them is the node that the command listens to.
+    // One of these is the node that the command is connected to.
     for id in cluster.ids().unwrap() {
         cluster.kill_9(&[id]).unwrap();
         put(&nodes, "other", "later").await;
@@ -263,7 +263,7 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
     follower.until(|event| matches!(event, Event::Synced(_))).await;
     assert_eq!(follower.known.len(), secrets);
     let following = tokio::spawn(async move {
-        // The writes take as long as they take.
+        // No timeout here, because the duration of the writes varies.
         while !is_end(&follower.next().await) {}
         follower
     });
@@ -290,7 +290,7 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
         assert_eq!(follower.known.get(name), Some(version), "{name}");
     }
 
-    // Nobody watches while some of the secrets change and all nodes begin anew from their checkpoints.
+    // Disconnect while some secrets change and all nodes restart from their checkpoints.
     follower.stream = None;
     let changed: BTreeSet<&String> = names.iter().take(secrets / 2).collect();
     for name in &changed {
@@ -303,7 +303,7 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
     follower.until(|event| matches!(event, Event::Synced(_))).await;
     assert_eq!((follower.told.iter().collect::<BTreeSet<_>>(), follower.resets), (changed, 0));
 
-    // A node without a quorum does not say that nothing is missing.
+    // A node without a quorum must not report that the watcher is up to date.
     follower.until(|event| matches!(event, Event::Progress(_))).await;
     let alone = follower.at % ids.len();
     let others: Vec<u64> = ids.iter().enumerate().filter(|(at, _)| *at != alone).map(|(_, id)| *id).collect();

@@ -1,5 +1,5 @@
-//! Two hundred clients race for one secret through three nodes: their writes have one order, which the naive model of
-//! the API can follow, and whoever reads meanwhile sees a state of that order.
+//! Two hundred clients race on one secret through three nodes. Their writes must have a total order that the naive API
+//! model accepts, and concurrent reads must see states from that order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -35,12 +35,12 @@ fn token(client: usize, round: usize) -> String {
     format!("client-{client:08}-round-{round:010}")
 }
 
-/// A write that was answered with success, and what it was.
+/// A successful write.
 #[derive(Clone, Debug)]
 struct Acknowledged {
     index: u64,
     write: Write,
-    /// The labels that a put gives its version.
+    /// The labels that a put attached to its version.
     labels: Option<BTreeSet<String>>,
 }
 
@@ -52,7 +52,7 @@ enum Write {
 
 type Labels = BTreeMap<String, BTreeSet<String>>;
 
-/// One client of one node, over one of the fronts.
+/// A client of one node, over either API.
 #[derive(Clone)]
 enum Client {
     Grpc(SecretsClient<Channel>),
@@ -69,7 +69,7 @@ impl Client {
         }
     }
 
-    /// The index and the labels of the version, or the code of the refusal.
+    /// Puts a value. Returns the log index and the version's labels, or the error.
     async fn put(
         &mut self,
         token: &str,
@@ -132,7 +132,7 @@ impl Client {
         }
     }
 
-    /// The index, the version and the labels of the current value.
+    /// Reads the current value, with its log index, version ID and labels.
     async fn current(&mut self) -> (u64, String, BTreeSet<String>, String) {
         match self {
             Self::Grpc(client) => {
@@ -171,7 +171,7 @@ async fn ask(client: &SignedClient, operation: &str, body: &Value) -> Result<(u6
     Ok((index, json))
 }
 
-/// Runs one task for each client, all at once.
+/// Runs one task per client concurrently.
 async fn all<T, F>(clients: &[Client], task: impl Fn(usize, Client) -> F) -> Vec<T>
 where
     T: Send + 'static,
@@ -203,7 +203,7 @@ async fn racing_writes_of_one_secret_have_one_order_and_readers_see_states_of_it
     let created = told(first.create_secret(create_secret(SECRET, &root, &root)).await).unwrap();
 
     let over = Arc::new(AtomicBool::new(false));
-    // Two of each front at each node read all the time, Describe and Get in turn.
+    // Two readers per API and node alternate continuously between Describe and Get.
     let readers: Vec<_> = (0..12).map(|number| read_all_the_time(clients[number].clone(), over.clone())).collect();
     let readers: Vec<_> = readers.into_iter().map(tokio::spawn).collect();
     let end = Instant::now() + race_duration();
@@ -231,7 +231,7 @@ async fn racing_writes_of_one_secret_have_one_order_and_readers_see_states_of_it
     cluster.common_digest().await.unwrap();
 }
 
-/// Puts while the quota of versions leaves room, and moves labels away from where the others have moved them.
+/// Puts values while the version quota allows, and moves labels away from where other clients put them.
 async fn write_until(end: Instant, number: usize, mut client: Client) -> Vec<Acknowledged> {
     let mut random = fastrand::Rng::with_seed(number as u64);
     let mut written = Vec::new();
@@ -254,7 +254,7 @@ async fn write_until(end: Instant, number: usize, mut client: Client) -> Vec<Ack
         };
         match written_now {
             Ok(acknowledged) => written.push(acknowledged),
-            // Another one was first, or there are versions enough.
+            // Another client won the race, or the version quota is reached.
             Err((code, _)) if ["InvalidParameterException", "LimitExceededException"].contains(&code.as_str()) => {}
             Err(refused) => panic!("{refused:?}"),
         }
@@ -275,26 +275,26 @@ async fn read_all_the_time(mut client: Client, over: Arc<AtomicBool>) -> Vec<(u6
     seen
 }
 
-/// No reader sees none or two.
+/// Asserts that exactly one version is current.
 fn invariant_one_version_is_current(labels: &Labels) {
     let current = labels.values().filter(|labels| labels.contains("AWSCURRENT")).count();
     assert_eq!(current, 1, "{labels:?}");
 }
 
-/// No two writes have one place in the order.
+/// Asserts that no two writes share a log index.
 fn invariant_each_write_has_an_index_of_its_own(written: &[Acknowledged]) {
     for pair in written.windows(2) {
         assert!(pair[0].index < pair[1].index, "{pair:?} have one index");
     }
 }
 
-/// The labels that a read shows are those after the last write at or before its index.
+/// Asserts that a read returns the labels as of the last write at or before its index.
 fn invariant_a_read_shows_a_state_of_the_order(states: &BTreeMap<u64, Labels>, index: u64, labels: &Labels) {
     let (at, expected) = states.range(..=index).next_back().unwrap();
     assert_eq!(labels, expected, "read at {index}, written at {at}");
 }
 
-/// The labels after each write, by the naive model, which must take every one of them.
+/// Replays the writes on the naive model, which must accept all of them. Returns the labels after each write.
 fn replay(created: &pb::CreateSecretResponse, root: &str, written: &[Acknowledged]) -> BTreeMap<u64, Labels> {
     let value = |token: &str| Some((true, token.as_bytes().to_vec()));
     let mut model = Model::default();
@@ -325,7 +325,7 @@ async fn a_token_that_all_clients_race_makes_one_version() {
     let clients: Vec<Client> = (0..CLIENTS).map(|number| Client::of(&cluster, number)).collect();
     let Client::Grpc(first) = clients[0].clone() else { panic!("the first client speaks gRPC") };
 
-    // The creation itself: one secret, whoever asked.
+    // Racing creates produce one secret.
     let root = token(CLIENTS, 0);
     let created = all(&clients, |_, _| {
         let (mut first, request) = (first.clone(), create_secret(SECRET, &root, "value"));
@@ -334,7 +334,7 @@ async fn a_token_that_all_clients_race_makes_one_version() {
     .await;
     assert_eq!(created.iter().collect::<BTreeSet<_>>().len(), 1, "two secrets of one name");
 
-    // One value under one token: every client is told that it is there, and it is there once.
+    // Same token and value: every client succeeds, and one version is stored.
     let shared = token(CLIENTS, 1);
     let put = all(&clients, |_, mut client| {
         let shared = shared.clone();
@@ -347,7 +347,7 @@ async fn a_token_that_all_clients_race_makes_one_version() {
     }
     assert_eq!(versions(first.clone()).await, [root.clone(), shared.clone()]);
 
-    // Another value each: one of them is written, and all others are refused.
+    // Same token, different values: one write succeeds, and all others are rejected.
     let contested = token(CLIENTS, 2);
     let put = all(&clients, |number, mut client| {
         let contested = contested.clone();
@@ -379,7 +379,7 @@ async fn a_token_that_all_clients_race_makes_one_version() {
     }
 }
 
-/// All versions, in the order of their creation.
+/// Returns all versions in creation order.
 async fn versions(mut client: SecretsClient<Channel>) -> Vec<String> {
     let request = pb::ListSecretVersionIdsRequest {
         secret_id: SECRET.to_owned(),

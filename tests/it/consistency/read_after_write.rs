@@ -11,13 +11,13 @@ use uuid::Uuid;
 
 use crate::support::load::{Load, read};
 
-/// Clients that write at all nodes meanwhile.
+/// The number of background writers, which use all nodes.
 const BACKGROUND: usize = 8;
-/// Secrets that are followed, each by a writer and one reader a node.
+/// The number of tracked secrets. Each has one writer, and one reader per node.
 const FOLLOWED: usize = 4;
-/// Writes to each followed secret, below the quota of young versions.
+/// The number of writes per tracked secret, which is below the quota for recent versions.
 const WRITES: u64 = 80;
-/// Secrets that are made and deleted before the eyes of the other nodes.
+/// The number of secrets that are created and deleted while other nodes read them.
 const LIVES: usize = 30;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -40,8 +40,8 @@ async fn a_read_on_any_node_sees_every_write_acknowledged_before_it_began() {
     load.stop().await.unwrap();
 }
 
-/// One writer counts up, at one node after the other; at every node a reader reads without pause. A reader may not see
-/// an older value than the one that was acknowledged when it asked.
+/// Increments a value round-robin over the nodes while a reader on each node reads continuously. No read may return a
+/// value older than the one acknowledged when the read started.
 async fn follow(secret: String, nodes: Vec<SecretsClient<Channel>>) {
     create(&mut nodes[0].clone(), &secret, "0").await;
     let acknowledged = Arc::new(AtomicU64::new(0));
@@ -73,7 +73,7 @@ async fn follow(secret: String, nodes: Vec<SecretsClient<Channel>>) {
     }
 }
 
-/// A secret that was made is everywhere, one that was deleted nowhere.
+/// Checks that a created secret is visible on every node, and a deleted one on none.
 async fn lives_and_deaths(nodes: Vec<SecretsClient<Channel>>) {
     for life in 0..LIVES {
         let secret = format!("lives/{life}");

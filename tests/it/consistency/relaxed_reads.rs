@@ -1,5 +1,5 @@
-//! Reads that may do with less than the newest data: refused until they are switched on, then served through both
-//! fronts, and only where the caller itself has asked for them.
+//! Stale and lease reads are rejected until enabled. They then work over both APIs, but only if the caller itself
+//! requests them.
 
 use std::time::SystemTime;
 
@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 const SECRET: &str = "relaxed";
 const VALUE: &str = "the value";
-/// The section `[reads]` as the environment of a node writes it.
+/// The `[reads]` section, as environment variables.
 const SWITCHED_ON: [(&str, &str); 2] = [("CONCLAVE_READS_LEASE", "true"), ("CONCLAVE_READS_STALE_MAX_AGE_MS", "60000")];
 const RELAXED: [&str; 3] = ["stale", "stale; max-age=5", "lease"];
 
@@ -71,7 +71,7 @@ async fn what_is_asked_wrongly_is_refused(cluster: &Cluster, id: u64) {
         assert!(answer.body.contains(CONSISTENCY_HEADER), "{}", answer.body);
     }
 
-    // A proxy between the client and the node asks for a weaker read than the client does.
+    // Simulate a proxy that requests weaker consistency than the client did.
     let client = cluster.signed(id).unwrap();
     let request = client.request("GetSecretValue", &json!({ "SecretId": SECRET }).to_string());
     let mut request = client.sign(request, SystemTime::now()).unwrap();

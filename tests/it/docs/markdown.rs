@@ -1,25 +1,25 @@
-//! The examples of a page: its fenced blocks, and the commands in them.
+//! Extracts fenced code blocks, and the commands in them, from Markdown.
 
-/// A fenced block.
+/// A fenced code block.
 #[derive(Debug)]
 pub(super) struct Block {
-    /// The heading above it.
+    /// The nearest preceding heading.
     pub(super) heading: String,
-    /// The paragraph right before it.
+    /// The paragraph immediately before the block.
     pub(super) paragraph: String,
-    /// The word behind the fence.
+    /// The language tag after the opening fence.
     pub(super) language: String,
     pub(super) text: String,
 }
 
 impl Block {
-    /// The file that the paragraph names last, between backticks: the one that the block shows.
+    /// Returns the file that the block shows, which is the last one named in backticks in the preceding paragraph.
     pub(super) fn file(&self) -> Option<&str> {
         let code = self.paragraph.split('`').skip(1).step_by(2);
         code.filter(|code| code.contains('.') && !code.contains(' ')).last()
     }
 
-    /// The commands of a block that shows a terminal.
+    /// Returns the commands in a console block.
     pub(super) fn commands(&self) -> Vec<Command> {
         let mut commands: Vec<Command> = Vec::new();
         let mut lines = self.text.lines();
@@ -44,18 +44,18 @@ impl Block {
     }
 }
 
-/// A command that a page shows.
+/// A command in a console block.
 #[derive(Debug)]
 pub(super) struct Command {
-    /// As it stands there.
+    /// The verbatim text.
     pub(super) text: String,
-    /// In one line, without its comment.
+    /// The text on one line, without its comment.
     pub(super) plain: String,
-    /// The lines that the page shows below it.
+    /// The output that the page shows.
     pub(super) output: String,
 }
 
-/// The blocks of a page, in its order.
+/// Returns the code blocks of a page, in order.
 pub(super) fn blocks(page: &str) -> Vec<Block> {
     let (mut blocks, mut heading, mut paragraph, mut is_over) = (Vec::new(), String::new(), String::new(), false);
     let mut lines = page.lines();
@@ -80,7 +80,7 @@ pub(super) fn blocks(page: &str) -> Vec<Block> {
     blocks
 }
 
-/// A command in one line without its comment; `None` if it goes on in the next line.
+/// Joins a command into one line and strips its comment. Returns `None` if it continues on the next line.
 fn plain(text: &str) -> Option<String> {
     let (mut plain, mut quote, mut chars) = (String::new(), None, text.chars().peekable());
     while let Some(c) = chars.next() {

@@ -1,7 +1,6 @@
-//! The pages that people copy commands from: each example runs, in the order of its page and in one shell.
+//! Runs the examples in the documentation, in page order and in one shell per page.
 //!
-//! A person does some steps of a page elsewhere: on other machines, as root, or with a telephone. `overrides.rs` lists
-//! them with the reasons.
+//! Some steps need another machine, root or a phone. These are skipped, and each is listed with a reason.
 
 mod markdown;
 mod overrides;
@@ -22,7 +21,7 @@ use shell::Ended;
 
 use crate::support::languages::Languages;
 
-/// Characters of a command's output that a failure shows.
+/// The number of characters of command output to show on failure.
 const SHOWN_CHARS: usize = 1_500;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -30,7 +29,7 @@ const SHOWN_CHARS: usize = 1_500;
 fn the_examples_of_the_readme_run() {
     let cluster = Cluster::start(3).unwrap();
     let dir = cluster.dir().display();
-    // The folders that the page gives to its two clusters.
+    // The directories that the README uses for its two clusters.
     let places =
         [("/tmp/conclave-dev-x1Y2z3", dir.to_string()), ("/tmp/c ", format!("{dir} ")), ("/tmp/c/", format!("{dir}/"))];
     run_pages(README, |command| {
@@ -68,7 +67,7 @@ fn every_page_with_commands_is_run_or_excluded() {
     assert_eq!(found, listed, "list each page that shows commands in overrides.rs");
 }
 
-/// Languages of the programs that the pages on gRPC show, with the ends of their files' names.
+/// The languages of the gRPC examples, with their file extensions.
 const LANGUAGES: [(&str, &str); 3] = [("python", "py"), ("javascript", "js"), ("go", "go")];
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -87,14 +86,14 @@ fn programs_for_several_nodes_read_a_secret_while_one_is_down() {
         programs.push(languages.program(&cluster, &source).unwrap().args(["db"]));
     }
     assert_eq!(programs.len(), LANGUAGES.len());
-    // The first one that their lists name.
+    // Kill the first node in the examples' endpoint lists.
     cluster.kill_9(&[cluster.ids().unwrap()[0]]).unwrap();
     for program in programs {
         assert_eq!(program.run().unwrap().success().unwrap(), "hunter2\n", "{program}");
     }
 }
 
-/// Runs the commands below these headings of a page in one shell, each as `adapt` has it. All of them must succeed.
+/// Runs the commands under `headings` in one shell, after rewriting each with `adapt`. All must succeed.
 pub(crate) fn follow(path: &str, headings: &[&str], bash: Program, adapt: impl Fn(&str) -> String) {
     let results = tempfile::tempdir().unwrap();
     let blocks = read_blocks(path);
@@ -106,7 +105,7 @@ pub(crate) fn follow(path: &str, headings: &[&str], bash: Program, adapt: impl F
     }
 }
 
-/// The first block in a language below a heading of a page.
+/// Returns the first code block in `language` under a heading.
 pub(crate) fn example(path: &str, heading: &str, language: &str) -> String {
     let blocks = read_blocks(path);
     let found = blocks.into_iter().find(|block| block.heading == heading && block.language == language);
@@ -155,7 +154,7 @@ impl Page {
         here.any(|left| left.commands.contains(&command.plain.as_str()))
     }
 
-    /// Every command in a list stands on the page.
+    /// Checks that every command in the exception lists appears on the page.
     fn lists_are_true(&self, left: &[(&Block, Command)], run: &[(&Block, Command)]) {
         for Left { heading, why, commands } in self.left {
             for listed in *commands {
@@ -169,10 +168,10 @@ impl Page {
         }
     }
 
-    /// The difference between what a command did and what the page says.
+    /// Describes any difference between a command's result and the page.
     fn fault(&self, command: &Command, ended: &Ended) -> Option<String> {
         let refusal = self.refused.iter().find(|(refused, _)| *refused == command.plain).map(|(_, answer)| *answer);
-        // The same command may succeed later on the page, where no refusal is shown.
+        // The same command may succeed later on the page, where no error is shown.
         let refusal = refusal.filter(|answer| command.text.contains(answer) || command.output.contains(answer));
         let has_ended_so = match refusal {
             Some(answer) => ended.status != Some(0) && ended.output.contains(answer),
@@ -186,7 +185,8 @@ impl Page {
     }
 }
 
-/// Writes the files that a page shows, and compares those that stand in this repository.
+/// Handles a code block that shows a file: writes out Python, compares Rust with the repository's copy, and parses
+/// JSON.
 fn show(block: &Block, folder: &Path) {
     let text = &block.text;
     match block.language.as_str() {
@@ -201,7 +201,7 @@ fn show(block: &Block, folder: &Path) {
     }
 }
 
-/// A shell in a home of its own, with the programs that the pages ask for.
+/// Returns a shell with its own home directory and the tools that the pages require.
 fn bash(home: &Path) -> Program {
     let provision = Provision::from_environment().unwrap();
     let folders = [provision.binary(), provision.python().unwrap()].map(|program| program.parent().unwrap().display());
@@ -209,8 +209,8 @@ fn bash(home: &Path) -> Program {
     Program::new("/bin/bash", home).in_directory(home).envs([("PATH", format!("{conclave}:{python}:/usr/bin:/bin"))])
 }
 
-/// Returns whether an output has what a page shows of it. Line ends are as good as spaces, `...` stands for anything,
-/// and each run has accounts of its own.
+/// Returns whether `output` contains what the page shows. Newlines count as spaces, `...` matches anything, and account
+/// IDs may differ.
 fn shows(shown: &str, output: &str) -> bool {
     let account = Regex::new(r"\b\d{12}\b").unwrap();
     let plain = |text: &str| {

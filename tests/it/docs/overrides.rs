@@ -1,20 +1,20 @@
-//! The commands of each page that the test treats in a way of their own, by their text. The page needs no marks for
-//! them, and a change of one fails the test.
+//! Lists the documentation commands that need special handling. They are matched by their text, so pages need no
+//! markers, and editing such a command fails the test.
 
-/// Commands below one heading that the test does not run.
+/// Commands under one heading that the test skips.
 pub(super) struct Left {
     pub(super) heading: &'static str,
     pub(super) why: &'static str,
     pub(super) commands: &'static [&'static str],
 }
 
-/// A page, and the commands on it that are special.
+/// A page and its special commands.
 pub(super) struct Page {
     pub(super) path: &'static str,
     pub(super) left: &'static [Left],
-    /// Commands that the cluster refuses, with a part of its answer.
+    /// Commands that are expected to fail, each with part of its error message.
     pub(super) refused: &'static [(&'static str, &'static str)],
-    /// Steps before a command that the page has no command for, or that a person is slow enough for.
+    /// Setup to run before a command: steps that the page gives no command for, or waits that a human would not need.
     pub(super) before: &'static [(&'static str, &'static str)],
 }
 

@@ -1,4 +1,4 @@
-//! One shell that runs commands one after the other, as a person at a terminal does.
+//! Runs a sequence of commands in a single shell, as a user at a terminal would.
 
 use std::fs;
 use std::path::Path;
@@ -6,22 +6,22 @@ use std::path::Path;
 use anyhow::Result;
 use testkit::Program;
 
-/// The end of a command.
+/// The result of a command.
 #[derive(Debug)]
 pub(super) struct Ended {
-    /// The exit status; `None` if the shell has not come so far.
+    /// The exit code, or `None` if the shell did not reach the command.
     pub(super) status: Option<i32>,
-    /// Both outputs, as a terminal shows them.
+    /// Interleaved stdout and stderr.
     pub(super) output: String,
 }
 
-/// Runs the commands in one shell, which ends with all that it has started. Its files go to `folder`.
+/// Runs the commands in one shell, which stops everything that it started when it exits. Scratch files go to `folder`.
 pub(super) fn run(bash: Program, folder: &Path, commands: &[String]) -> Result<Vec<Ended>> {
     let file = |number: usize, kind: &str| folder.join(format!("{number}.{kind}"));
     let mut script = "trap 'kill $(jobs -p) 2> /dev/null; wait' EXIT\n".to_owned();
     for (number, command) in commands.iter().enumerate() {
         let (output, status) = (file(number, "output"), file(number, "status"));
-        // The brace has a line of its own, because a comment may stand before it.
+        // The closing brace needs its own line, because the command may end in a comment.
         script += &format!("{{\n{command}\n}} > {} 2>&1 < /dev/null\n", output.display());
         script += &format!("echo $? > {}\n", status.display());
     }

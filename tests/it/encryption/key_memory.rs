@@ -1,7 +1,7 @@
-//! The remains of keys in memory: a sealed node has none, and no other user can look into a running one.
+//! A sealed node retains no keys in memory, and other processes cannot read the memory of a running node.
 //!
-//! The keys are known to the test because it does what a node does: it opens the node's keyring with the keyfile, the
-//! checkpoint with the keyring, and the wraps in it with what was found.
+//! The test obtains the keys as a node does: it decrypts the keyring with the keyfile, the checkpoint with the keyring,
+//! and the wrapped keys in the checkpoint with the keys found so far.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,15 +18,15 @@ use testkit::{Cluster, PATIENCE, until};
 
 use crate::encryption::seal::{NAME, VALUE, conclave, reads, until_sealed};
 
-/// The user that owns nothing.
+/// The UID of `nobody`.
 const NOBODY: u32 = 65_534;
 const PAGE_BYTES: u64 = 4_096;
 
-/// Keys of a node, by what they are.
+/// A node's keys, labeled by kind.
 struct Keys(Vec<(&'static str, [u8; 32])>);
 
 impl Keys {
-    /// All that the root key of a node opens, with the state that is in its last checkpoint.
+    /// Collects every key that the node's root key protects, using the state in its last checkpoint.
     fn of(cluster: &Cluster, id: u64) -> Self {
         let node = cluster.dir().join(format!("nodes/{id}"));
         let keyfile = Keyfile::open(node.join("root.keyfile")).unwrap();
@@ -45,7 +45,7 @@ impl Keys {
         Self(keys)
     }
 
-    /// The patterns that are in the memory of a process; `None` if the test may not read it.
+    /// Returns the labels of the keys found in a process's memory, or `None` if the test may not read it.
     fn in_memory(&self, pid: u32) -> Option<Vec<&'static str>> {
         let escaped = |key: &[u8; 32]| key.iter().map(|byte| format!("\\x{byte:02x}")).collect::<String>();
         let any: Vec<String> = self.0.iter().map(|(_, key)| escaped(key)).collect();
@@ -60,7 +60,7 @@ impl Keys {
     }
 }
 
-/// The pages of a process that there are, in pieces that lie together; `None` where the test may not read them.
+/// Returns the populated pages of a process as contiguous chunks, or `None` if the test may not read them.
 pub(crate) fn memory(pid: u32) -> Option<impl Iterator<Item = Vec<u8>>> {
     let memory = fs::File::open(format!("/proc/{pid}/mem")).ok()?;
     let pages = fs::File::open(format!("/proc/{pid}/pagemap")).ok()?;
@@ -71,11 +71,11 @@ pub(crate) fn memory(pid: u32) -> Option<impl Iterator<Item = Vec<u8>>> {
         let (start, end) = line.split_ascii_whitespace().next()?.split_once('-')?;
         let (start, end) = (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
         let mut entries = vec![0; usize::try_from((end - start) / PAGE_BYTES * 8).ok()?];
-        // Some mappings of the kernel have no pages to tell of.
+        // Some kernel mappings have no pagemap entries.
         let _none = pages.read_exact_at(&mut entries, start / PAGE_BYTES * 8);
         let (entries, _) = entries.as_chunks::<8>();
         for (page, entry) in (start..end).step_by(usize::try_from(PAGE_BYTES).ok()?).zip(entries) {
-            // In memory, or swapped out.
+            // Skip pages that are neither present nor swapped.
             if u64::from_le_bytes(*entry) >> 62 == 0 {
                 continue;
             }
@@ -87,13 +87,13 @@ pub(crate) fn memory(pid: u32) -> Option<impl Iterator<Item = Vec<u8>>> {
     }
     Some(runs.into_iter().map(move |(start, end)| {
         let mut piece = vec![0; usize::try_from(end - start).unwrap()];
-        // Memory that was freed meanwhile cannot be read.
+        // The range may have been unmapped in the meantime.
         let _gone = memory.read_exact_at(&mut piece, start);
         piece
     }))
 }
 
-/// The state of a node's last checkpoint, from a copy: its own is in use.
+/// Loads the state from a copy of a node's last checkpoint, because the original is in use.
 fn state(data_dir: &Path, barrier: std::sync::Arc<Barrier>) -> State {
     let copy = tempfile::tempdir().unwrap();
     copy_tree(&data_dir.join("state"), copy.path());
@@ -159,7 +159,7 @@ async fn no_key_is_left_in_the_memory_of_a_node_that_was_sealed() {
     let keys: Vec<Keys> = ids.iter().map(|id| Keys::of(&cluster, *id)).collect();
     let mut shown = false;
     for (pid, keys) in pids.iter().zip(&keys) {
-        // Only root may look at all.
+        // Only root can read a node's memory.
         let Some(found) = keys.in_memory(*pid) else { continue };
         assert!(
             found.contains(&"barrier term") && found.contains(&"key material"),
@@ -187,9 +187,9 @@ fn as_nobody(program: &str, arguments: &[&str]) -> Command {
     command
 }
 
-/// Returns whether the user of a process may read its memory.
+/// Returns whether the user that a process runs as can read its memory.
 fn may_read(pid: u32) -> bool {
-    // One byte of the stack, whose address every process has.
+    // Read one byte of the stack, which every process has.
     let read = format!(
         "start=$(grep '\\[stack\\]' /proc/{pid}/maps | cut -d- -f1) && \
          dd if=/proc/{pid}/mem bs=1 count=1 skip=$((0x$start)) status=none | wc -c | grep -qx 1"
@@ -227,7 +227,7 @@ fn the_user_that_a_node_runs_as_cannot_read_its_memory() {
     let looked = nodes.map(|nodes| {
         let pid = u32::try_from(nodes[0]["pid"].as_u64().unwrap()).unwrap();
         let mut other = as_nobody("sleep", &["600"]).spawn().unwrap();
-        // `setpriv` becomes the program; until then it is root's.
+        // The process belongs to root until `setpriv` executes the program.
         until("the other process", PATIENCE, || Ok(may_read(other.id()).then_some(()))).unwrap();
         let (node, owner) = (may_read(pid), fs::metadata(format!("/proc/{pid}/mem")));
         other.kill().unwrap();

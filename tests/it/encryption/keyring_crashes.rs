@@ -1,4 +1,4 @@
-//! The leader is killed at each step of a change of the keyring, by the kernel, as it makes the call that the step is.
+//! Kills the leader at each step of a keyring change, by injecting SIGKILL at the step's system call.
 
 use std::fs;
 use std::path::Path;
@@ -10,19 +10,20 @@ use testkit::{Cluster, PATIENCE, Strace, until};
 
 use crate::encryption::seal::{NAME, Reader, VALUE, conclave, reads, restart};
 
-/// A step of a node that takes a keyring: a call and the file that it is about.
+/// One step of installing a keyring: a system call and the file that it acts on.
 #[derive(Clone, Copy, Debug)]
 struct Step {
     what: &'static str,
     call: &'static str,
-    /// In the node's data directory; that itself where it is empty. `PID` stands for the node's process.
+    /// The path relative to the node's data directory, or empty for the directory itself. `PID` stands for the node's
+    /// process ID.
     file: &'static str,
-    /// The number of the call.
+    /// The occurrence of the call, counting from 1.
     when: u32,
 }
 
-/// In the order in which they come: the command is appended, the number of the keyring is noted, then the file is
-/// replaced. What comes after the last one is the answer.
+/// The steps in order: append the command, record the keyring revision, then replace the file. The response follows the
+/// last step.
 const STEPS: [Step; 7] = [
     Step { what: "before the command is durable", call: "fdatasync", file: "log", when: 1 },
     Step { what: "before the number is noted", call: "rename", file: "keyring.revision.PID.tmp", when: 1 },
@@ -33,15 +34,16 @@ const STEPS: [Step; 7] = [
     Step { what: "after the file is replaced", call: "fsync", file: "", when: 2 },
 ];
 
-/// Kills a process as it comes to a step. `None` where it came there by itself before strace had all of its threads:
-/// the leader appends commands of its own too, such as the dates of reads.
+/// Arranges for the leader to be killed when it reaches `step`. Returns `None` if it got there before strace had
+/// attached to all its threads, which can happen because the leader also appends its own commands, such as
+/// last-accessed dates.
 fn kill_at(cluster: &Cluster, leader: u64, step: Step) -> Option<Strace> {
     let node = cluster.node(leader).unwrap();
     let path = match step.file {
         "log" => last_segment(&node.data_dir.join("log")),
         file => node.data_dir.join(file.replace("PID", &node.pid.to_string())),
     };
-    // The signal is there before the kernel begins the call.
+    // The signal is pending before the kernel executes the call.
     let inject = format!("inject={}:signal=SIGKILL:when={}", step.call, step.when);
     let path = path.to_str().unwrap().trim_end_matches('/').to_owned();
     let strace = cluster.provision().strace().unwrap();
@@ -57,7 +59,7 @@ fn last_segment(log: &Path) -> std::path::PathBuf {
     names.filter(|path| path.extension().is_some_and(|it| it == "log")).max().unwrap()
 }
 
-/// The terms that every node needs to start, opened with its own provider.
+/// Returns each node's keyring file and the barrier key terms in it, decrypted with the node's own provider.
 fn opened_terms(cluster: &Cluster) -> Vec<(Vec<u8>, Vec<u32>)> {
     let nodes = cluster.nodes().unwrap().into_iter();
     let opened = nodes.map(|node| {
@@ -73,7 +75,7 @@ async fn change_while_the_leader_dies_at_each_step(command: &'static str) {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
-    // From the second one on there is a number beside the file.
+    // From the second change on, a revision file exists next to the keyring.
     conclave(&cluster, &["operator", command]);
     let reader = Reader::start(&cluster);
     let mut revision = 1;
@@ -97,13 +99,13 @@ async fn change_while_the_leader_dies_at_each_step(command: &'static str) {
         let finished = changing.join().unwrap();
         cluster.restart(leader).unwrap();
         cluster.settled().await.unwrap();
-        // If the node that was asked has died, the operator asks again.
+        // Retry, as an operator would, if the node that handled the command was killed.
         let changed: Value = match finished.code {
             Some(0) => serde_json::from_str(&finished.stdout).unwrap(),
             _ => conclave(&cluster, &["operator", command]),
         };
         let now = changed["revision"].as_u64().unwrap();
-        // The leader retires terms by itself, which is a change too.
+        // The leader also retires barrier key terms automatically, which increments the revision too.
         assert!(now > revision && now <= revision + 3, "{}: {revision}, then {changed}", step.what);
         revision = now;
         for id in &ids {
@@ -111,7 +113,7 @@ async fn change_while_the_leader_dies_at_each_step(command: &'static str) {
         }
     }
     assert!(reader.end().await > 0);
-    // Every node opens its data at a start, and with the terms in its file alone.
+    // Every node must be able to start using only the barrier key terms in its own file.
     restart(&cluster, &ids);
     for id in &ids {
         reads(&cluster, *id).await;

@@ -1,4 +1,4 @@
-//! A root key in a token: SoftHSM, a PKCS#11 module in software, which each node loads into a process of its own.
+//! Tests the PKCS#11 provider with SoftHSM, a software token that each node loads in a separate process.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -16,7 +16,7 @@ const PIN: &str = "fedcba123456";
 const TOKEN: &str = "conclave";
 const KEY: &str = "root";
 
-/// A token in a directory of its own.
+/// A SoftHSM token in a temporary directory.
 struct SoftHsm {
     dir: TempDir,
 }
@@ -53,19 +53,19 @@ impl SoftHsm {
         write_pin(&self.pin_file(), pin);
     }
 
-    /// Pulls the token out.
+    /// Simulates unplugging the token.
     fn remove(&self) {
         fs::rename(self.tokens(), self.dir.path().join("aside")).unwrap();
         fs::create_dir(self.tokens()).unwrap();
     }
 
-    /// Puts it back.
+    /// Simulates plugging the token back in.
     fn put_back(&self) {
         fs::remove_dir(self.tokens()).unwrap();
         fs::rename(self.dir.path().join("aside"), self.tokens()).unwrap();
     }
 
-    /// `[keys.pkcs11]` as a variable has it.
+    /// Returns the `[keys.pkcs11]` section as an environment variable value.
     fn setting(&self) -> String {
         format!(
             "{{ module = '{}', token = '{TOKEN}', key = '{KEY}', pin_file = '{}', timeout_s = 120, environment = {{ \
@@ -110,7 +110,7 @@ fn a_token_opens_a_new_cluster_by_itself_and_a_refused_pin_is_tried_once() {
     let more = ["--pkcs11-pin-file", &pin_file, "--pkcs11-env", &variable, "--pkcs11-create-key"];
     let (mut cluster, _) = ByHand::init(&[&line[..], &more].concat(), "");
     cluster.issue(&[]);
-    // The PIN is not among what was issued.
+    // `issue-node` does not copy the PIN.
     let unready = cluster.server(1, &["--check"]).run().unwrap();
     assert!(unready.code == Some(1) && unready.stderr.contains("token.pin"), "{unready:?}");
     let ids = cluster.ids();
@@ -126,7 +126,7 @@ fn a_token_opens_a_new_cluster_by_itself_and_a_refused_pin_is_tried_once() {
         cluster.reads(*id, NAME, VALUE);
     }
 
-    // A PIN that others can read is a mistake of whoever set the node up.
+    // A PIN file that other users can read is a configuration error.
     let pin = cluster.node_dir(3).join("token.pin");
     cluster.kill(3);
     fs::set_permissions(&pin, fs::Permissions::from_mode(0o640)).unwrap();
@@ -138,7 +138,7 @@ fn a_token_opens_a_new_cluster_by_itself_and_a_refused_pin_is_tried_once() {
     cluster.until_sealed(&[3]);
     let why = cluster.seals()[&3]["why"].as_str().unwrap().to_owned();
     assert!(why.contains(&provider_id()) && why.contains("holds a PIN that the token refused"), "{why}");
-    // The note is written at each refusal, so while it is the same file nothing was tried again.
+    // The marker is rewritten on each rejection, so an unchanged inode shows that the PIN was not retried.
     let note = cluster.node_dir(3).join("data/refused-pin");
     let inode = || fs::metadata(&note).unwrap().ino();
     let (first, mentioned) = (inode(), || cluster_mentions(&cluster, "the node is sealed"));
@@ -149,7 +149,7 @@ fn a_token_opens_a_new_cluster_by_itself_and_a_refused_pin_is_tried_once() {
     })
     .unwrap();
     cluster.until_sealed(&[3]);
-    // By hand too.
+    // A manual unseal does not retry it either.
     let by_hand = cluster.at(&[3], ["operator", "unseal"]).run().unwrap();
     assert!(by_hand.stdout.contains("holds a PIN that the token refused"), "{by_hand:?}");
     assert_eq!(inode(), first);
@@ -190,7 +190,7 @@ async fn a_token_that_is_gone_stops_no_node_that_runs_and_the_second_provider_op
     assert!(report["opens"] == false && report["error"].as_str().unwrap().contains("is not there"), "{reports}");
     operator(&cluster, &["rotate-barrier"]);
 
-    // Without both providers the missing one is named, and the second one opens once it is there.
+    // With both providers unavailable, the missing token is reported. The keyfile unseals the nodes once it is back.
     for id in &ids {
         hide_keyfile(&cluster, *id);
     }
@@ -205,7 +205,7 @@ async fn a_token_that_is_gone_stops_no_node_that_runs_and_the_second_provider_op
     for id in &ids {
         reads(&cluster, *id).await;
     }
-    // The same the other way round: the token opens alone.
+    // Conversely, the token alone unseals the nodes.
     hsm.put_back();
     let keyfile = operator(&cluster, &["provider", "list"])["providers"][0]["id"].as_str().unwrap().to_owned();
     operator(&cluster, &["provider", "remove", &keyfile]);
@@ -216,7 +216,7 @@ async fn a_token_that_is_gone_stops_no_node_that_runs_and_the_second_provider_op
     for id in &ids {
         reads(&cluster, *id).await;
     }
-    // And back to the keyfile.
+    // Migrate back to the keyfile.
     operator(&cluster, &["provider", "add", "keyfile"]);
     operator(&cluster, &["provider", "remove", &provider_id()]);
     hsm.remove();

@@ -1,4 +1,4 @@
-//! Nothing that a customer wrote is on a disk or in a log in the clear, names and tags included.
+//! No customer data, including names and tags, appears in plaintext on disk or in logs.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::support::frontends::Front;
 
-/// A text that stands nowhere else.
+/// Returns a unique marker string.
 fn canary(kind: &str) -> String {
     format!("canary-{kind}-{}", Uuid::new_v4().simple())
 }
@@ -20,7 +20,7 @@ async fn nothing_of_a_secret_is_on_a_disk_or_in_a_log() {
     let ids = cluster.ids().unwrap();
     let mut needles: Vec<(String, Vec<u8>)> = Vec::new();
     for (number, id) in ids.iter().enumerate() {
-        // Both fronts at every node: each seals what it receives.
+        // Use both APIs on every node, because each node encrypts what it receives.
         for mut front in [Front::Aws(cluster.signed(*id).unwrap()), Front::Grpc(cluster.secrets(*id).unwrap())] {
             needles.extend(write_canaries(&mut front, number).await);
         }
@@ -31,7 +31,7 @@ async fn nothing_of_a_secret_is_on_a_disk_or_in_a_log() {
     needles.push(("AWS_SECRET_ACCESS_KEY".into(), cluster.variable("AWS_SECRET_ACCESS_KEY").unwrap().into()));
     let scanner = Canary::new(needles).unwrap();
 
-    // In the log first, then in the checkpoints too, and after a restart from them.
+    // Scan with the data in the Raft log, then in checkpoints too, then after a restart from the checkpoints.
     expect_clean(&cluster, &scanner, "before a checkpoint");
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
     expect_clean(&cluster, &scanner, "after a checkpoint");
@@ -42,7 +42,7 @@ async fn nothing_of_a_secret_is_on_a_disk_or_in_a_log() {
     expect_clean(&cluster, &scanner, "after a restart");
 }
 
-/// Writes, reads and provokes refusals, with canaries in every member, and answers the canaries.
+/// Writes, reads and triggers errors with a canary in every field, and returns the canaries.
 async fn write_canaries(front: &mut Front, number: usize) -> Vec<(String, Vec<u8>)> {
     let label = |kind: &str| format!("{kind} over {} at node {number}", front.name());
     let [name, description, key, value, text, second, stage, missing] =
@@ -84,7 +84,7 @@ async fn write_canaries(front: &mut Front, number: usize) -> Vec<(String, Vec<u8
     front.call("DescribeSecret", json!({"SecretId": name})).await.unwrap();
     front.call("ListSecrets", json!({"Filters": [{"Key": "name", "Values": [name]}]})).await.unwrap();
 
-    // Refusals echo what was sent; the log may not.
+    // Error responses may echo their input, but the log must not.
     let mut conflict = created;
     conflict["SecretString"] = json!(second);
     front.call("CreateSecret", conflict).await.unwrap_err();
@@ -96,8 +96,8 @@ async fn write_canaries(front: &mut Front, number: usize) -> Vec<(String, Vec<u8
     needles
 }
 
-/// Replicates secrets, makes secrets of their own of the replicas, and answers the canaries in the versions that these
-/// have of their primaries and in those that they got afterwards.
+/// Replicates secrets and promotes the replicas. Returns the canaries in the inherited versions and in those written
+/// after promotion.
 async fn promote_canaries(home: &SignedClient, number: usize) -> Vec<(String, Vec<u8>)> {
     let abroad = home.in_region("us-west-2");
     let [name, old, pending, own, binary] = ["name", "old", "pending", "own", "binary"].map(canary);

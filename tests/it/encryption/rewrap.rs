@@ -1,4 +1,4 @@
-//! The rewrap that follows the rotation of a key: it survives its leaders, and clients do not notice it.
+//! The rewrap that follows a key rotation survives leader crashes and is invisible to clients.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,16 +19,17 @@ use uuid::Uuid;
 
 /// Secrets under the key.
 const SECRETS: usize = 1_000;
-/// Requests under way at once while they are made.
+/// The number of concurrent requests while creating them.
 const WRITERS: usize = 16;
-/// Leaders that are killed however far they are. A slow machine may see the next one only when the work is done.
+/// The number of leaders killed regardless of their progress. On a slow machine, the rewrap may finish before the next
+/// kill.
 const KILLS: u64 = 1;
 
 fn name(number: usize) -> String {
     format!("rewrapped/{number}")
 }
 
-/// Calls an operation for each number below `count`, so many at once.
+/// Calls an operation for each number below `count`, with bounded concurrency.
 async fn for_each(
     clients: &[SignedClient],
     count: usize,
@@ -62,12 +63,11 @@ fn get(number: usize, _: &str) -> serde_json::Value {
     json!({"SecretId": name(number)})
 }
 
-/// Reads secrets of one node until it is told to stop: what is answered is the value, or that the node cannot serve
-/// now.
+/// Reads secrets from one node until stopped. Each response must be the correct value or an unavailability error.
 async fn read(client: SignedClient, count: usize, stop: Arc<AtomicBool>, reads: Arc<AtomicU64>) -> Result<()> {
     let mut number = fastrand::usize(..count);
     while !stop.load(Ordering::Relaxed) {
-        // Steps that have no divisor in common with most counts, so that all secrets come by.
+        // The prime stride is coprime to most counts, so the reader visits every secret.
         number = (number + 7_919) % count;
         let Ok(answer) = client.call("GetSecretValue", &get(number, "")).await else {
             tokio::task::yield_now().await;
@@ -83,7 +83,7 @@ async fn read(client: SignedClient, count: usize, stop: Arc<AtomicBool>, reads: 
     Ok(())
 }
 
-/// The rewrap in a node's log: the number of wrapped versions at each report, and whether the end was reported.
+/// Parses a node's log for the number of rewrapped versions at each progress report, and whether the rewrap completed.
 fn told(log: &Path) -> Result<(Vec<usize>, bool)> {
     let log = fs::read_to_string(log)?;
     let line = Regex::new(r"(wrapping the data keys of a key anew|the data keys of a key are wrapped anew).*")?;
@@ -97,13 +97,13 @@ fn told(log: &Path) -> Result<(Vec<usize>, bool)> {
     Ok((counts, is_over))
 }
 
-/// Returns whether a node has reported the end of the rewrap.
+/// Returns whether any node has logged that the rewrap completed.
 fn is_over(cluster: &Cluster) -> Result<bool> {
     let told = cluster.nodes()?.into_iter().map(|node| Ok(told(&node.log)?.1)).collect::<Result<Vec<_>>>()?;
     Ok(told.contains(&true))
 }
 
-/// The state in a node's last checkpoint, opened as the node itself would.
+/// Decrypts the state in a node's last checkpoint, as the node itself would.
 fn state_on_disk(cluster: &Cluster, node: &Node) -> Result<State> {
     let keyfile = Keyfile::open(cluster.dir().join(format!("nodes/{}/root.keyfile", node.id)))?;
     let keyring = Keyring::decode(&fs::read(node.data_dir.join("keyring"))?)?;
@@ -137,7 +137,7 @@ async fn a_rewrap_survives_its_leaders_and_no_secret_is_unreadable_meanwhile() {
         let leader = cluster.leader(None).await.unwrap();
         let node = cluster.node(leader).unwrap();
         let known = seen.get(&leader).copied().unwrap_or_default();
-        // The leader reports its first step. So the leader that dies has begun, and the next one goes on from there.
+        // Wait for the leader to log its first step, so that it is killed mid-rewrap and its successor has to resume.
         let began = Instant::now();
         let reached = loop {
             let (counts, _) = told(&node.log).unwrap();

@@ -1,4 +1,5 @@
-//! Data that has left the state leaves the disks too: older barrier terms by themselves, the rest on request.
+//! Data removed from the state is also erased from disk: old barrier key terms automatically, and everything else on
+//! request.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,13 +11,13 @@ use testkit::{Canary, Cluster, PATIENCE, until};
 
 use crate::encryption::seal::{NAME, VALUE, conclave, reads, restart};
 
-/// Bytes in which something that was sealed is found again, and nothing else.
+/// The length of a ciphertext sample, long enough to be unique.
 const PROBE_BYTES: usize = 64;
 
-/// Some sealed bytes of a file that were written: of its second half, where no header is.
+/// Samples ciphertext from near the end of a file, away from its header.
 fn probe(path: &Path) -> Option<Vec<u8>> {
     let bytes = fs::read(path).ok()?;
-    // Most of a log is empty.
+    // Most of a log segment is empty.
     let is_dense =
         |part: &&[u8]| **part != [0; PROBE_BYTES] && part.iter().collect::<BTreeSet<_>>().len() > PROBE_BYTES / 2;
     bytes.chunks_exact(PROBE_BYTES).rfind(is_dense).map(<[u8]>::to_vec)
@@ -74,7 +75,7 @@ async fn a_compaction_on_request_leaves_no_sealed_byte_of_before_and_silent_node
     for id in &ids {
         reads(&cluster, *id).await;
     }
-    // A node that cannot be asked is no node that has nothing.
+    // An unreachable node must not be reported as clean.
     let leader = cluster.leader(None).await.unwrap();
     let silent = *ids.iter().find(|id| **id != leader).unwrap();
     cluster.kill_9(&[silent]).unwrap();
@@ -108,7 +109,7 @@ async fn a_barrier_term_is_retired_once_no_node_needs_it_and_not_before() {
     let away = *ids.iter().find(|id| **id != leader).unwrap();
     cluster.kill_9(&[away]).unwrap();
     conclave(&cluster, &["operator", "rotate-barrier"]);
-    // A term that an absent node may need to start is not retired.
+    // A barrier key term that a stopped node may need at startup is not retired.
     cluster.conclave(["secret", "create", "shred/after"]).stdin("after").run().unwrap().success().unwrap();
     assert!(terms(&cluster).iter().all(|terms| terms[0] == 1));
     cluster.restart(away).unwrap();
@@ -117,7 +118,7 @@ async fn a_barrier_term_is_retired_once_no_node_needs_it_and_not_before() {
     })
     .unwrap();
 
-    // Every start opens log, checkpoint and keys with the second term alone.
+    // Every node can decrypt its log, checkpoint and keys with only the second barrier key term.
     restart(&cluster, &ids);
     for id in &ids {
         reads(&cluster, *id).await;

@@ -1,5 +1,5 @@
-//! A node that was away for long comes abreast again while clients go on: from the log if it is there, else by a
-//! snapshot.
+//! A node that was down for a long time catches up under load: from the log if the entries are retained, and otherwise
+//! from a snapshot.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -11,18 +11,18 @@ use crate::support::bulk;
 use crate::support::load::{Load, read_all};
 
 const WRITERS: usize = 16;
-/// Writes that the node misses, more than one message brings it.
+/// The number of missed writes, which exceeds one replication message. Override with `CONCLAVE_TEST_MISSED_WRITES`.
 const MISSED: u64 = 1_200;
-/// The same where the log keeps a few entries only.
+/// The number of missed writes when the log retains few entries.
 const MISSED_OF_A_SHORT_LOG: u64 = 300;
-/// Acknowledged writes that are demanded while the node catches up, and after it.
+/// The number of acknowledged writes required during and after catch-up.
 const PROGRESS: u64 = 100;
-/// Time for each thousand of missed writes to be made and to be caught up with, at the very most.
+/// The time allowed for making and replicating each thousand missed writes.
 const PATIENCE_PER_THOUSAND: Duration = Duration::from_secs(60);
-/// The log line of a node that has received a snapshot.
+/// The message that a node logs after it receives a snapshot.
 const RECEIVED: &str = "snapshot received";
 
-/// The number of writes, and the time for them.
+/// Returns the number of writes to miss and the corresponding timeout.
 fn missed(default: u64) -> (u64, Duration) {
     let missed = scaled(default);
     (missed, PATIENCE_PER_THOUSAND * u32::try_from(missed / 1_000 + 1).unwrap())
@@ -44,7 +44,7 @@ async fn a_node_that_missed_more_than_the_log_keeps_gets_a_snapshot_while_client
     assert!(caught_up.snapshots > 0);
 }
 
-/// The way in which a node caught up. The figures are for people: no test measures time.
+/// Catch-up statistics. The durations are informational and never asserted.
 #[derive(Debug)]
 #[expect(dead_code, reason = "shown as a whole")]
 struct CaughtUp {
@@ -55,7 +55,7 @@ struct CaughtUp {
     counts: Counts,
 }
 
-/// Starts a node again that was away for many writes, waits until it has them all, while the load goes on.
+/// Restarts a node after it has missed `count` writes, and waits for it to catch up under load.
 async fn miss_writes(count: u64, settings: &[(&str, &str)]) -> CaughtUp {
     let (missed, patience) = missed(count);
     let cluster = Cluster::start_with(3, settings).unwrap();
@@ -98,7 +98,7 @@ async fn miss_writes(count: u64, settings: &[(&str, &str)]) -> CaughtUp {
     CaughtUp { missed, missed_in, caught_up_in, snapshots, counts }
 }
 
-/// The last log index that the leader has committed.
+/// Returns the leader's commit index.
 async fn committed(cluster: &Cluster, leader: u64) -> u64 {
     until_async("the leader's status", PATIENCE, async || {
         let nodes = cluster.status(None).await?.unwrap_or_default();

@@ -1,8 +1,8 @@
-//! kill -9 in the middle of a checkpoint, a purge or the transfer of a snapshot: the node starts again, and nothing
-//! that was acknowledged is lost.
+//! A node killed with SIGKILL during a checkpoint, log purge or snapshot transfer restarts without losing acknowledged
+//! writes.
 //!
-//! Each crash is drawn from a seed, which is printed with the command that draws the same ones again. When exactly a
-//! kill comes is up to the machine.
+//! Crashes are generated from a seed, which is printed with a replay command. The exact timing of each kill still
+//! depends on the machine.
 
 use std::fs;
 use std::path::Path;
@@ -18,25 +18,25 @@ use crate::support::load::{Load, read_all};
 const WRITERS: usize = 4;
 /// Crashes, one of each kind.
 const CRASHES: usize = Crash::ALL.len();
-/// Acknowledged writes that are demanded after each.
+/// The number of acknowledged writes required after each crash.
 const PROGRESS: u64 = 20;
-/// Large secrets that are there from the beginning: a snapshot has them all.
+/// The number of large secrets written up front, which every snapshot contains.
 const LARGE: usize = 150;
-/// Large secrets that are written before each checkpoint.
+/// The number of large secrets written before each checkpoint.
 const MORE: usize = 6;
-/// Entries beyond those that stay in the log behind a checkpoint.
+/// A number of entries that exceeds what the log retains after a checkpoint.
 const BEHIND: u64 = 40;
 
-/// The work that a crash cuts off.
+/// The operation that a crash interrupts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Crash {
-    /// One node, while checkpoints are taken and the logs purged.
+    /// Kills one node during a checkpoint and log purge.
     Checkpoint,
-    /// All nodes at that time.
+    /// Kills all nodes during a checkpoint and log purge.
     CheckpointOfAll,
-    /// The node that gets a snapshot.
+    /// Kills the node that receives a snapshot.
     Receiver,
-    /// The node that sends it.
+    /// Kills the node that sends a snapshot.
     Sender,
 }
 
@@ -44,7 +44,7 @@ impl Crash {
     const ALL: [Self; 4] = [Self::Checkpoint, Self::CheckpointOfAll, Self::Receiver, Self::Sender];
 }
 
-/// Number of crashes of each kind, and of those that came while the work was under way.
+/// Counts the crashes of each kind, and those that hit while the operation was in progress.
 #[derive(Debug, Default)]
 struct Tally {
     made: [u32; Crash::ALL.len()],
@@ -69,11 +69,11 @@ async fn a_node_killed_during_checkpoint_purge_or_snapshot_starts_again_and_has_
     let whole_transfer = transfer(&cluster, &load, None, Duration::ZERO).await.unwrap().took;
 
     let mut tally = Tally::default();
-    // In turn, so that each kind comes up, and in another order with another seed.
+    // Cycle through the kinds so that each one occurs, in an order that depends on the seed.
     let mut kinds = Crash::ALL;
     random.shuffle(&mut kinds);
     for (number, crash) in kinds.into_iter().cycle().take(crashes).enumerate() {
-        // Half of it more, so that the end and what comes after are hit too.
+        // Scale by 1.5 to also hit the end of the operation and the time after it.
         let moment = |whole: Duration, random: &mut fastrand::Rng| whole.mul_f64(1.5 * random.f64());
         let hit = match crash {
             Crash::Checkpoint | Crash::CheckpointOfAll => {
@@ -101,16 +101,16 @@ async fn a_node_killed_during_checkpoint_purge_or_snapshot_starts_again_and_has_
     cluster.common_digest().await.unwrap();
 }
 
-/// Kills a node, or all of them, some time after a checkpoint was begun on all, and starts what was killed. Whether
-/// the checkpoint had not ended.
+/// Starts a checkpoint on all nodes, kills `victim` (or all nodes) after a delay, and restarts what was killed. Returns
+/// whether the checkpoint was still in progress.
 async fn cut_off_checkpoint(cluster: &Cluster, victim: Option<u64>, after: Duration) -> Result<bool> {
     bulk::write(cluster, MORE, None).await?;
     let ids = cluster.ids()?;
-    // Asked for through another node, where there is one that lives on.
+    // Send the request through a node other than the victim.
     let through = ids.iter().copied().find(|id| Some(*id) != victim).context("there is one node")?;
     let mut admin = cluster.admin(through)?;
     let asked = tokio::spawn(async move { admin.checkpoint(proto::cluster::v1::CheckpointRequest {}).await });
-    // The sleep waits for nothing: it is the time at which the crash strikes.
+    // This sleep sets the time of the crash; it is not for synchronization.
     tokio::time::sleep(after).await;
     let was_cut_off = !asked.is_finished();
     let killed = victim.map_or(ids, |victim| vec![victim]);
@@ -125,8 +125,8 @@ struct Transfer {
     was_cut_off: bool,
 }
 
-/// Has a node miss more than the log keeps, and start again. With a crash, receiver or sender are killed some time
-/// after the transfer was seen to begin, and started again; without one it is waited for.
+/// Restarts a node that has missed more entries than the log retains. With `crash`, kills and restarts the receiver or
+/// the sender some time after the snapshot transfer starts. Otherwise waits for the transfer to complete.
 async fn transfer(cluster: &Cluster, load: &Load, crash: Option<Crash>, after: Duration) -> Result<Transfer> {
     let leader = cluster.leader(None).await?;
     let receiver = cluster.ids()?.into_iter().find(|id| *id != leader).context("there is one node")?;
@@ -137,7 +137,7 @@ async fn transfer(cluster: &Cluster, load: &Load, crash: Option<Crash>, after: D
 
     let log = cluster.node(receiver)?.log;
     let received = || anyhow::Ok(fs::read_to_string(&log)?.matches("snapshot received").count());
-    // The transfer may be over before the node listens.
+    // Count first, because the transfer may complete before the node is listening.
     let before = received()?;
     cluster.restart(receiver)?;
     let node = cluster.node(receiver)?;
@@ -147,7 +147,7 @@ async fn transfer(cluster: &Cluster, load: &Load, crash: Option<Crash>, after: D
     })?;
     match crash {
         None => until("the end of a transfer", PATIENCE, || Ok((received()? > before).then_some(())))?,
-        // The sleep waits for nothing: it is the time at which the crash strikes.
+        // This sleep sets the time of the crash; it is not for synchronization.
         Some(_) => tokio::time::sleep(after).await,
     }
     let was_cut_off = is_receiving(node.pid, &node.data_dir);
@@ -162,8 +162,8 @@ async fn transfer(cluster: &Cluster, load: &Load, crash: Option<Crash>, after: D
     Ok(Transfer { took, was_cut_off })
 }
 
-/// Returns whether a process has a spool of a snapshot open. The file has no name, and its descriptor tells where it
-/// is.
+/// Returns whether a process has a snapshot spool file open. The file is unnamed, so it is identified through its
+/// descriptor.
 fn is_receiving(pid: u32, data_dir: &Path) -> bool {
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let incoming = data_dir.join("incoming");

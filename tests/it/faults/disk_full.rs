@@ -1,4 +1,5 @@
-//! A full disk ends the node that has it, with a clear reason; the others go on, and with space it comes back.
+//! A node whose disk fills up exits with a clear error. The others keep serving, and the node recovers once space is
+//! freed.
 
 use std::fs;
 
@@ -12,10 +13,10 @@ use crate::support::bulk::{self, SHORT_LOG};
 use crate::support::load::{Load, read_all};
 
 const WRITERS: usize = 6;
-/// Acknowledged writes that are demanded of the others, and of all.
+/// The number of acknowledged writes required with the node down, and again after it recovers.
 const PROGRESS: u64 = 50;
 const DISK_BYTES: u64 = 160 << 20;
-/// Large secrets that fill more than the segments that the log has prepared.
+/// Enough large secrets to overflow the preallocated log segments.
 const LARGE: usize = 60;
 const NO_SPACE: &str = "No space left on device";
 
@@ -38,10 +39,10 @@ async fn a_node_without_space_for_its_log_ends_and_comes_back_with_all_of_it() {
         fill_the_log(&cluster, &node).await.unwrap();
         assert!(last_words(&node).contains("log"), "{}", last_words(&node));
 
-        // The others have a leader and go on.
+        // The remaining nodes have a leader and keep serving.
         cluster.leader(Some(victim)).await.unwrap();
         load.progress(PROGRESS).await.unwrap();
-        // The node starts without space, and ends again when it needs some.
+        // The node starts on a full disk, and exits again when it needs space.
         starts(&cluster, &node).unwrap();
         load.progress(PROGRESS).await.unwrap();
         cluster.kill_9(&[victim]).unwrap();
@@ -58,14 +59,14 @@ async fn a_node_without_space_for_its_log_ends_and_comes_back_with_all_of_it() {
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_checkpoint_without_space_purges_nothing_and_is_taken_when_there_is_some() {
-    // A segment that outlasts the test: it is the checkpoint that finds no space.
+    // Use a segment that outlasts the test, so that the checkpoint is what runs out of space.
     let settings = [SHORT_LOG[1], ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "33554432")];
     let cluster = Cluster::start_with(3, &settings).unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
     let disk = move_to_small_disk(&cluster, victim).await.unwrap();
-    // The disk fills early and late in a checkpoint, which is more than the engine has room for in its files.
+    // Fill the disk early and late in a checkpoint that outgrows the space already allocated by the storage engine.
     for (spared, secrets) in [(100 << 10, 2 * LARGE), (3 << 20, 4 * LARGE)] {
         bulk::write(&cluster, secrets, None).await.unwrap();
         let node = cluster.node(victim).unwrap();
@@ -100,7 +101,7 @@ async fn a_snapshot_for_which_there_is_no_space_is_sent_again_until_there_is() {
     let missed = bulk::last_segment(&cluster, leader).unwrap();
     bulk::write(&cluster, LARGE, Some(victim)).await.unwrap();
     bulk::purge(&cluster, leader, victim, &missed).await.unwrap();
-    // Room for the segment that is prepared at the start and for some chunks.
+    // Leave space for the segment preallocated at startup and for a few snapshot chunks.
     disk.fill(2 << 20).unwrap();
     cluster.restart(victim).unwrap();
     let node = cluster.node(victim).unwrap();
@@ -111,7 +112,7 @@ async fn a_snapshot_for_which_there_is_no_space_is_sent_again_until_there_is() {
     let line = until("a snapshot to find no space", PATIENCE, refused).unwrap();
     let names_it = line.contains(NO_SPACE) && line.contains(&node.data_dir.display().to_string());
     assert!(names_it, "{line}");
-    // The node goes on as it is, and so do the others.
+    // The node keeps running, and so do the others.
     load.progress(PROGRESS).await.unwrap();
     assert!(is_alive(node.pid));
     disk.free().unwrap();
@@ -121,7 +122,7 @@ async fn a_snapshot_for_which_there_is_no_space_is_sent_again_until_there_is() {
     println!("{:?}", nothing_is_lost(&cluster, load).await);
 }
 
-/// A backup that finds half of the space that it needs leaves nothing, and the older one as it is.
+/// Checks that a backup with only half the space it needs leaves no partial file and keeps the older backup intact.
 fn finds_no_room_for_a_backup(cluster: &Cluster) -> Result<()> {
     let directory = TempDir::new()?;
     let place = directory.path().join("place");
@@ -148,7 +149,7 @@ async fn move_to_small_disk(cluster: &Cluster, id: u64) -> Result<SmallDisk> {
     Ok(disk)
 }
 
-/// Makes a node the leader.
+/// Transfers leadership to a node.
 pub(crate) async fn lead(cluster: &Cluster, id: u64) -> Result<()> {
     until_async(&format!("node {id} to lead"), PATIENCE, async || {
         cluster.conclave(["cluster", "transfer-leader", &id.to_string()]).run()?;
@@ -157,17 +158,17 @@ pub(crate) async fn lead(cluster: &Cluster, id: u64) -> Result<()> {
     .await
 }
 
-/// Writes through the other nodes until the node has ended.
+/// Writes through the other nodes until `node` exits.
 async fn fill_the_log(cluster: &Cluster, node: &Node) -> Result<()> {
     until_async(&format!("the end of node {}", node.id), PATIENCE, async || {
-        // If the node led, some of these writes fail with it.
+        // If the node was the leader, some of these writes fail when it exits.
         let _some = bulk::write(cluster, LARGE / 4, Some(node.id)).await;
         Ok((!is_alive(node.pid)).then_some(()))
     })
     .await
 }
 
-/// Starts a node and waits until it has listened; it may have ended by then.
+/// Starts a node and waits until it logs that it is listening. It may have exited again by then.
 fn starts(cluster: &Cluster, node: &Node) -> Result<()> {
     let starts = || anyhow::Ok(fs::read_to_string(&node.log)?.matches("the node listens").count());
     let before = starts()?;
@@ -183,7 +184,7 @@ fn ended(node: &Node) -> Result<()> {
     until(&format!("the end of node {}", node.id), PATIENCE, || Ok((!is_alive(node.pid)).then_some(())))
 }
 
-/// The last line of a node's log. It has to name a path under the node's directory and the reason.
+/// Returns the last line of a node's log, which must contain the cause and a path under the node's directory.
 fn last_words(node: &Node) -> String {
     let text = fs::read_to_string(&node.log).unwrap();
     let last = text.lines().rfind(|line| line.starts_with("error: ")).unwrap_or_default();

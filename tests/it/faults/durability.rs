@@ -1,4 +1,4 @@
-//! Acknowledged writes stay, whatever dies.
+//! Acknowledged writes survive any combination of node crashes.
 
 use anyhow::Result;
 use testkit::Cluster;
@@ -6,7 +6,7 @@ use testkit::Cluster;
 use crate::support::load::{Load, read_all};
 
 const WRITERS: usize = 16;
-/// Acknowledged writes that are demanded between two faults.
+/// The number of acknowledged writes required between faults.
 const PROGRESS: u64 = 50;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -19,16 +19,16 @@ async fn acknowledged_writes_survive_five_killed_leaders_and_a_killed_cluster() 
     for _ in 0..5 {
         let leader = cluster.leader(None).await.unwrap();
         cluster.kill_9(&[leader]).unwrap();
-        // The two others elect a new leader and go on without it.
+        // The other two nodes elect a leader and keep serving.
         cluster.leader(Some(leader)).await.unwrap();
         load.progress(PROGRESS).await.unwrap();
-        // The node rejoins by itself while the clients write.
+        // The node rejoins automatically, under load.
         cluster.restart(leader).unwrap();
         cluster.settled().await.unwrap();
         load.progress(PROGRESS).await.unwrap();
     }
 
-    // All three at once, in the middle of the load.
+    // Kill all three nodes at once, under load.
     kill_all_and_start_again(&cluster).await.unwrap();
     load.progress(PROGRESS).await.unwrap();
 
@@ -37,12 +37,12 @@ async fn acknowledged_writes_survive_five_killed_leaders_and_a_killed_cluster() 
     let counts = oracle.check(&read_all(&cluster, &oracle).await.unwrap()).unwrap();
     println!("{counts:?}");
     assert!(counts.acknowledged as u64 > 12 * PROGRESS, "{counts:?}");
-    // A killed node answers nobody: some writers cannot know, and do not claim to.
+    // A killed node sends no response, so some writes must have an unknown outcome.
     assert!(counts.unknown > 0, "{counts:?}");
     let state = cluster.common_digest().await.unwrap();
 
-    // Once more, with nobody writing: all that was there is there, and all nodes have the same. It is not the state
-    // from before to the last bit: that the nodes were started again is in it.
+    // Repeat without load: no data is lost, and all nodes agree. The digest differs from the earlier one, because the
+    // state records the restarts.
     kill_all_and_start_again(&cluster).await.unwrap();
     let state_again = cluster.common_digest().await.unwrap();
     let again = oracle.check(&read_all(&cluster, &oracle).await.unwrap()).unwrap();

@@ -1,6 +1,6 @@
-//! Nothing is said to be done before the disk has it, as the kernel sees it.
+//! Uses strace to check that nothing is acknowledged before it is synced to disk.
 //!
-//! Every sync of the log is held up, so that an acknowledgement which does not wait for it leaves long before.
+//! Every log sync is delayed, so an acknowledgement that does not wait for it is sent measurably earlier.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,13 +11,13 @@ use uuid::Uuid;
 
 use crate::support::bulk::{self, SHORT_LOG};
 
-/// Writes of one client, one after the other.
+/// The number of sequential writes.
 const PUTS: usize = 30;
-/// Least bytes of an answer to a client; messages that keep a connection alive are shorter.
+/// The minimum size of a response to a client. Keep-alive messages are shorter.
 const ANSWER_BYTES: i64 = 100;
-/// Holds up each sync by 20 ms before the kernel begins it.
+/// Delays each sync by 20 ms before the kernel executes it.
 pub(crate) const SLOW_SYNC: &str = "inject=fdatasync:delay_enter=20000";
-/// Large secrets that fill several segments of the log.
+/// Enough large secrets to fill several log segments.
 const LARGE: usize = 45;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -25,7 +25,7 @@ const LARGE: usize = 45;
 async fn a_write_is_synced_on_the_leader_and_on_a_follower_before_it_is_acknowledged() {
     let cluster = Cluster::start(3).unwrap();
     let leader = cluster.leader(None).await.unwrap();
-    // With one node dead the quorum is the leader and the other one.
+    // With one node down, the quorum is exactly the leader and the remaining follower.
     let followers: Vec<u64> = cluster.ids().unwrap().into_iter().filter(|id| *id != leader).collect();
     cluster.kill_9(&followers[1..]).unwrap();
     let mut client = cluster.secrets(leader).unwrap();
@@ -53,9 +53,10 @@ async fn a_write_is_synced_on_the_leader_and_on_a_follower_before_it_is_acknowle
     cluster.settled().await.unwrap();
 }
 
-/// The times when a node began to write its first `count` answers to clients.
+/// Returns the times at which a node started writing its first `count` responses to clients.
 ///
-/// The client must have made one more request: it can have its last answer before strace has noted the end of the call.
+/// The client must have made one more request, because it can receive its last response before strace records the end
+/// of the call.
 pub(crate) fn answers(calls: &[Call], node: &Node, count: usize) -> Vec<u64> {
     let ours = format!("TCP:[{}->", node.client_addr);
     let to_clients = |call: &&Call| call.descriptor().is_some_and(|connection| connection.starts_with(&ours));
@@ -66,8 +67,8 @@ pub(crate) fn answers(calls: &[Call], node: &Node, count: usize) -> Vec<u64> {
     times
 }
 
-/// Demands that something was written to a log and synced before each answer, and after the one before it. Returns the
-/// number of synced writes.
+/// Asserts that a log write and its sync occurred between each response and the previous one. Returns the number of
+/// synced writes.
 pub(crate) fn must_be_synced_before(answers: &[u64], calls: &[Call], log: &Path) -> usize {
     let synced = synced_writes(calls, log);
     let mut from = 0;
@@ -79,7 +80,7 @@ pub(crate) fn must_be_synced_before(answers: &[u64], calls: &[Call], log: &Path)
     synced.len()
 }
 
-/// The writes to segments that were followed by a sync: when each write began, and when its sync had ended.
+/// Returns the start time of each segment write that was later synced, with the time at which that sync returned.
 fn synced_writes(calls: &[Call], log: &Path) -> Vec<(u64, u64)> {
     let of_log = |call: &&Call| call.descriptor().is_some_and(|path| Path::new(path).starts_with(log));
     let syncs: Vec<&Call> =
@@ -100,7 +101,7 @@ async fn a_checkpoint_is_synced_whole_before_the_log_behind_it_is_deleted() {
     let strace = cluster.provision().strace().unwrap();
     let calls = ["openat", "write", "pwrite64", "ftruncate", "fsync", "fdatasync", "rename", "unlink"];
     let watched = Strace::attach(strace, node.pid, &calls, &[]).unwrap();
-    // The first checkpoint writes all of the state, the next ones what has changed and what is gone.
+    // The first checkpoint writes the whole state. Later ones write only changes and deletions.
     for _ in 0..3 {
         bulk::write(&cluster, LARGE, None).await.unwrap();
         let mut client = cluster.secrets(node.id).unwrap();
@@ -134,12 +135,12 @@ fn is_sync(call: &Call) -> bool {
     ["fsync", "fdatasync"].contains(&call.name.as_str())
 }
 
-/// Files and directories whose last change is not synced, with the time of the change.
+/// Files and directories with unsynced changes, and the time of the last change.
 #[derive(Default)]
 struct Unsynced(BTreeMap<String, u64>);
 
 impl Unsynced {
-    /// Takes notice of a call under `directory`; 1 if it synced something that was not.
+    /// Applies a system call under `directory`. Returns 1 if it synced a pending change, and 0 otherwise.
     fn take(&mut self, call: &Call, directory: &Path) -> usize {
         let under = |path: &str| Path::new(path).starts_with(directory);
         match (call.name.as_str(), call.descriptor().filter(|path| under(path))) {
@@ -151,18 +152,18 @@ impl Unsynced {
                 let begun_after = self.0.get(path).is_some_and(|changed| *changed <= call.began);
                 usize::from(begun_after && self.0.remove(path).is_some())
             }
-            // A new name is durable with its directory.
+            // A new directory entry is durable only once the directory is synced.
             ("openat", _) if call.result >= Some(0) && call.arguments.contains("O_CREAT") => {
                 self.name(call.text(0).filter(|path| under(path)), call.ended)
             }
             ("rename", _) if call.result == Some(0) => {
                 let new = call.text(1).filter(|path| under(path));
-                // Data that was synced under the old name is synced under the new one.
+                // A rename carries over the file's sync state.
                 let changed = call.text(0).and_then(|old| self.0.remove(old));
                 self.0.extend(new.zip(changed).map(|(new, changed)| (new.to_owned(), changed)));
                 self.name(new, call.ended)
             }
-            // A file that is gone needs no sync.
+            // A deleted file needs no sync.
             ("unlink", _) if call.result == Some(0) => {
                 call.text(0).and_then(|path| self.0.remove(path));
                 0

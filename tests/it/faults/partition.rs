@@ -1,4 +1,4 @@
-//! A node that is cut off or asleep answers nothing wrong, and the others go on without it.
+//! A partitioned or paused node never returns a wrong result, and the other nodes keep serving.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -17,28 +17,28 @@ use uuid::Uuid;
 
 use crate::support::load::{Load, read, read_all};
 
-/// Writers that go round all nodes, on both sides of whatever is cut.
+/// The number of writers. Each goes round-robin over all nodes, on both sides of a partition.
 const WRITERS: usize = 8;
-/// Acknowledged writes of theirs that are demanded.
+/// The number of acknowledged writes required at each step.
 const PROGRESS: u64 = 20;
-/// Reads, and as many writes, that are sent to a node that must not answer them.
+/// The number of reads, and likewise writes, sent to a node that must not serve them.
 const PROBES: usize = 8;
-/// Longer than the server's own deadline, so that its word is heard.
+/// Exceeds the server's deadline, so that the server's own error arrives first.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
-/// Longest time that a follower without a leader waits before it stands for election.
+/// The longest time that a leaderless follower waits before starting an election.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1_600);
-/// Number of times that a leader is put to sleep.
+/// The number of times that a leader is paused.
 const NAPS: usize = 3;
-/// Bytes of the smallest request.
+/// The size of the smallest request.
 const REQUEST_BYTES: u64 = 32;
 
-/// The directions in which a leader is cut off.
+/// The directions in which the leader's links are cut.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Cut {
     Both,
-    /// The leader hears nobody.
+    /// The leader receives no messages.
     Deaf,
-    /// Nobody hears the leader.
+    /// The leader's messages are dropped.
     Mute,
 }
 
@@ -60,7 +60,8 @@ async fn a_leader_that_is_cut_off_deaf_or_mute_serves_nothing_and_is_replaced() 
                 links.cut(old, other);
             }
         }
-        // At once, while it still believes to lead, and again when the others have a leader.
+        // Probe immediately, while it still believes that it is the leader, and again after the others have elected
+        // one.
         let early = Probes::start(&cluster, old, &mut followed).unwrap();
         followed.the_others_go_on(&cluster, old).await;
         let late = Probes::start(&cluster, old, &mut followed).unwrap();
@@ -97,7 +98,7 @@ async fn a_node_cut_off_for_ten_elections_comes_back_with_its_term_unchanged() {
     .unwrap();
 
     links.isolate(cut_off);
-    // The time is the fault here: one for the leader to be missed, and ten elections. The others are at work.
+    // The elapsed time is the fault: one election timeout to miss the leader, then ten more. The others keep serving.
     let began = Instant::now();
     while began.elapsed() < 11 * ELECTION_TIMEOUT {
         load.progress(1).await.unwrap();
@@ -105,7 +106,7 @@ async fn a_node_cut_off_for_ten_elections_comes_back_with_its_term_unchanged() {
     followed.write_until_acknowledged(&cluster, leader).await.unwrap();
     assert_eq!(facts(&cluster, cut_off).await.unwrap().term, term);
 
-    // The others may have had reasons of their own for an election.
+    // The other nodes may have held an unrelated election.
     let leader = cluster.leader(Some(cut_off)).await.unwrap();
     let term = facts(&cluster, leader).await.unwrap().term;
     links.heal_all();
@@ -131,11 +132,11 @@ async fn a_leader_that_wakes_up_serves_nothing_stale_and_acknowledges_nothing_wr
     for _ in 0..NAPS {
         load.progress(PROGRESS).await.unwrap();
         let sleeper = cluster.leader(None).await.unwrap();
-        // One connection, which is there before the sleep.
+        // Establish the connection before the pause.
         let awake = Probes::connect(&cluster, sleeper).await.unwrap();
         cluster.pause(sleeper).unwrap();
         followed.the_others_go_on(&cluster, sleeper).await;
-        // The leader sees these requests first when it wakes up, and believes that it leads.
+        // The leader sees these requests first on resuming, while it still believes that it is the leader.
         let port = cluster.node(sleeper).unwrap().client_addr.parse::<SocketAddr>().unwrap().port();
         let before = unread_bytes(port).unwrap();
         let probes = Probes::send(&awake, &mut followed);
@@ -147,17 +148,17 @@ async fn a_leader_that_wakes_up_serves_nothing_stale_and_acknowledges_nothing_wr
         cluster.resume(sleeper).unwrap();
 
         followed.none_was_served_wrongly(probes).await;
-        // And later on: the first that it answers is no older either.
+        // The first read that it does serve is not stale either.
         assert_eq!(followed.read(&cluster, sleeper).await.unwrap(), followed.count);
         cluster.settled().await.unwrap();
     }
     println!("{:?}", followed.all_agree(&cluster, load).await);
 }
 
-/// A secret that is written to one after the other, and all writes of the test besides the load.
+/// A sequentially written secret, and a record of all the test's writes other than the background load.
 struct Followed {
     name: String,
-    /// The value that was acknowledged last: how often it was written to.
+    /// The last acknowledged value, which is the number of writes.
     count: u64,
     ticks: Ticks,
     oracle: Oracle,
@@ -171,7 +172,7 @@ impl Followed {
         Ok(Self { name, count: 0, ticks: Ticks::default(), oracle: Oracle::default() })
     }
 
-    /// Writes the next value at a node, again and again with one token, until it is acknowledged.
+    /// Writes the next value to a node, retrying with the same token until it is acknowledged.
     async fn write_until_acknowledged(&mut self, cluster: &Cluster, id: u64) -> Result<()> {
         let next = self.count + 1;
         let token = Uuid::new_v4().to_string();
@@ -186,7 +187,7 @@ impl Followed {
         Ok(())
     }
 
-    /// Reads the value at a node, again and again until it answers.
+    /// Reads the value from a node, retrying until it succeeds.
     async fn read(&self, cluster: &Cluster, id: u64) -> Result<u64> {
         let mut node = cluster.secrets(id)?;
         let seen = until_async(&format!("node {id} to answer a read"), PATIENCE, async || {
@@ -197,7 +198,7 @@ impl Followed {
         Ok(value.parse()?)
     }
 
-    /// The other nodes have a leader, acknowledge writes, and show them.
+    /// Asserts that the other nodes have a leader, acknowledge writes and return them.
     async fn the_others_go_on(&mut self, cluster: &Cluster, without: u64) {
         cluster.leader(Some(without)).await.unwrap();
         for id in cluster.ids().unwrap().into_iter().filter(|id| *id != without) {
@@ -206,7 +207,7 @@ impl Followed {
         }
     }
 
-    /// Every probe got an answer of the server's own, and none a value or an acknowledgement.
+    /// Asserts that every probe got an error from the server itself, and none got a value or an acknowledgement.
     async fn none_was_served(&mut self, probes: Probes) {
         for answer in probes.answers().await {
             match answer {
@@ -222,7 +223,7 @@ impl Followed {
         }
     }
 
-    /// No probe read anything but the last value; what was acknowledged is held against the state at the end.
+    /// Asserts that no probe read a stale value. Acknowledged writes are checked against the final state.
     async fn none_was_served_wrongly(&mut self, probes: Probes) {
         for answer in probes.answers().await {
             match answer {
@@ -242,7 +243,7 @@ impl Followed {
         }
     }
 
-    /// After all faults: every promise was kept, and all nodes have one state at one index.
+    /// Asserts that no acknowledged write was lost and that all nodes have the same state at the same index.
     async fn all_agree(self, cluster: &Cluster, load: Load) -> Counts {
         let mut oracle = load.stop().await.unwrap();
         oracle.merge(self.oracle.clone());
@@ -256,7 +257,7 @@ impl Followed {
     }
 }
 
-/// A write to a secret of its own.
+/// A write to a dedicated secret.
 struct Probe {
     secret: String,
     version: String,
@@ -267,19 +268,19 @@ enum Answer {
     Written(Probe, Result<(), Status>),
 }
 
-/// Reads of the followed secret and writes to new ones, all under way at one node.
+/// Reads of the tracked secret and writes to new secrets, all in flight on one node.
 struct Probes(JoinSet<Answer>);
 
 impl Probes {
-    /// Sends them over a new connection, which clients have no trouble to make.
+    /// Sends the probes over a new connection. The partition does not affect clients.
     fn start(cluster: &Cluster, id: u64, followed: &mut Followed) -> Result<Self> {
         Ok(Self::send(&cluster.secrets(id)?, followed))
     }
 
-    /// A connection that was used.
+    /// Returns a connection that has already served a request.
     async fn connect(cluster: &Cluster, id: u64) -> Result<SecretsClient<Channel>> {
         let mut node = cluster.secrets(id)?;
-        // Any answer will do.
+        // Any response will do.
         let _seen = read(&mut node, "partition/none", None).await?;
         Ok(node)
     }
@@ -319,7 +320,7 @@ async fn in_time<T>(
     tokio::time::timeout(ANSWER_TIMEOUT, call).await.unwrap_or_else(late)
 }
 
-/// The status of a node, as the node reports it.
+/// Returns a node's self-reported status.
 async fn facts(cluster: &Cluster, id: u64) -> Result<NodeFacts> {
     let answer = tokio::time::timeout(ANSWER_TIMEOUT, cluster.admin(id)?.status(StatusRequest {})).await;
     let nodes = answer.context("no answer in time")??.into_inner().nodes;

@@ -1,4 +1,4 @@
-//! Nodes say whether a quorum serves them, and the one that is best placed leads.
+//! Nodes report whether they can reach a quorum, and leadership moves to the best-connected node.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use testkit::{Cluster, Links, PATIENCE, requests, until_async};
 use tonic::Code;
 use uuid::Uuid;
 
-/// One way; the round trip is twice that.
+/// The one-way link delay.
 const SLOW: Duration = Duration::from_millis(225);
 
-/// The facts that a node tells of itself to a client that reaches it.
+/// Returns a node's self-reported status, queried directly.
 async fn facts(cluster: &Cluster, id: u64) -> NodeFacts {
     let nodes = cluster.admin(id).unwrap().status(StatusRequest {}).await.unwrap().into_inner().nodes;
     nodes.into_iter().find(|node| node.id == id).unwrap().facts.unwrap()
@@ -55,7 +55,7 @@ async fn every_node_of_a_minority_says_that_there_is_no_quorum_until_it_is_heale
         .unwrap();
         let refused = cluster.secrets(id).unwrap().get_secret_value(requests::secret_value("none", None)).await;
         assert!(refusal(&refused.unwrap_err()).is_some());
-        // A certificate that this node does not know is told so, and not that there is no quorum.
+        // An unknown certificate gets an authentication error rather than "no quorum".
         let nobody = cluster.channel_by(id, "spiffe://corp/nobody").unwrap();
         let refused = ClusterClient::new(nobody).status(StatusRequest {}).await.unwrap_err();
         assert_eq!(refused.code(), Code::Unauthenticated, "{refused:?}");
@@ -71,7 +71,7 @@ async fn every_node_of_a_minority_says_that_there_is_no_quorum_until_it_is_heale
     cluster.settled().await.unwrap();
 }
 
-/// No client asks for anything meanwhile: the round trips are measured in any case.
+/// The cluster has no client traffic, which shows that round trips are measured regardless.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_on_a_slow_link_hands_over_and_keeps_the_others_company() {
@@ -87,11 +87,11 @@ async fn a_leader_on_a_slow_link_hands_over_and_keeps_the_others_company() {
     })
     .await
     .unwrap();
-    // The leadership has no reason to come back.
+    // Leadership does not move back.
     assert_ne!(cluster.leader(None).await.unwrap(), slow);
 }
 
-/// All are equally far from each other: intervals adapt, and every node serves.
+/// All links have the same latency, so the timers adapt and every node serves.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_whose_links_are_all_slow_serves_and_elects() {
@@ -118,7 +118,7 @@ async fn a_cluster_whose_links_are_all_slow_serves_and_elects() {
     write_everywhere("after").await;
 }
 
-/// Makes every link of a node slow, both ways.
+/// Delays all links of a node in both directions.
 fn delay(cluster: &Cluster, links: &Links, id: u64) {
     for other in cluster.ids().unwrap().into_iter().filter(|other| *other != id) {
         links.delay(id, other, SLOW);

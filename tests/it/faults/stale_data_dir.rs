@@ -1,4 +1,5 @@
-//! A data directory that was put back from an older copy is refused, harms nobody, and is replaced with `--rejoin`.
+//! A data directory that was rolled back to an older copy is rejected without harming the cluster, and can be replaced
+//! with `--rejoin`.
 
 use std::fs;
 use std::path::Path;
@@ -24,7 +25,7 @@ async fn an_older_copy_is_refused_and_rejoins_as_new_and_ordinary_restarts_are_n
     cluster.kill_9(&[node.id]).unwrap();
     copy(&node.data_dir, saved.path());
 
-    // Restarts of every kind, none of which is refused.
+    // No kind of ordinary restart is rejected.
     cluster.restart(node.id).unwrap();
     for _ in 0..3 {
         cluster.kill_9(&[node.id]).unwrap();
@@ -38,7 +39,7 @@ async fn an_older_copy_is_refused_and_rejoins_as_new_and_ordinary_restarts_are_n
     cluster.settled().await.unwrap();
     cluster.common_digest().await.unwrap();
 
-    // The copy, put back: it ends by itself, and then at once.
+    // With the old copy in place, the node exits once it detects the rollback, and immediately on the next start.
     cluster.kill_9(&[node.id]).unwrap();
     put_back(saved.path(), &node.data_dir);
     let leader = cluster.leader(Some(node.id)).await.unwrap();
@@ -50,7 +51,7 @@ async fn an_older_copy_is_refused_and_rejoins_as_new_and_ordinary_restarts_are_n
     assert_eq!(cluster.leader(Some(node.id)).await.unwrap(), leader);
     write(&cluster, "without-it");
 
-    // The machine goes on with a new id.
+    // The machine rejoins with a new node ID.
     let id = ids.iter().max().unwrap() + 1;
     let issue = issue_arguments(&cluster, &node, id);
     cluster.conclave(issue).run().unwrap().success().unwrap();
@@ -76,7 +77,7 @@ async fn an_older_copy_is_refused_and_rejoins_as_new_and_ordinary_restarts_are_n
     }
 }
 
-/// The copy has the latest count; it is the leader that knows better.
+/// The copy has the latest boot count, so only the leader can detect the rollback.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_of_a_running_node_is_refused_by_the_leader_that_it_has_acknowledged_to() {
@@ -87,7 +88,7 @@ async fn a_copy_of_a_running_node_is_refused_by_the_leader_that_it_has_acknowled
     let id = *cluster.ids().unwrap().iter().find(|id| **id != leader).unwrap();
     let node = cluster.node(id).unwrap();
     let saved = TempDir::with_prefix("conclave-saved-").unwrap();
-    // Paused, so that the copy is that of one moment.
+    // Pause the node to get a consistent copy.
     cluster.pause(id).unwrap();
     copy(&node.data_dir, saved.path());
     cluster.resume(id).unwrap();
@@ -120,7 +121,7 @@ async fn an_older_copy_and_a_node_that_lags_lose_no_acknowledged_write() {
     copy(&node.data_dir, saved.path());
     cluster.restart(node.id).unwrap();
     cluster.settled().await.unwrap();
-    // The node forgets the boots that it need not report any more once the state holds its start.
+    // Once the state records its start, the node forgets the earlier boots, which it no longer needs to report.
     until("the start to be known", PATIENCE, || Ok((reported_boots(&node.data_dir) == 1).then_some(()))).unwrap();
     write(&cluster, "before");
     cluster.settled().await.unwrap();
@@ -132,7 +133,7 @@ async fn an_older_copy_and_a_node_that_lags_lose_no_acknowledged_write() {
     put_back(saved.path(), &node.data_dir);
     cluster.restart(lags).unwrap();
     let mut put_back = Running::start(&server(&cluster, node.id, &[]), saved.path());
-    // One node says that it is an older copy: enough for it to take part in nothing, and not enough to give up.
+    // One peer reports the rollback. That is enough for the node to stop participating, but not for it to exit.
     until("the doubt", PATIENCE, || Ok(put_back.log().contains("the voters are asked").then_some(()))).unwrap();
     assert!(put_back.ended().is_none(), "{}", put_back.log());
     cluster.restart(leader).unwrap();
@@ -143,7 +144,7 @@ async fn an_older_copy_and_a_node_that_lags_lose_no_acknowledged_write() {
     assert_eq!(read(&cluster, "acknowledged").as_deref(), Some("acknowledged"));
 }
 
-/// Number of boots that a node reports.
+/// Returns the number of boots that a node reports.
 fn reported_boots(data_dir: &Path) -> usize {
     let marker = fs::read_to_string(data_dir.join("node")).unwrap();
     let line = marker.lines().find_map(|line| line.strip_prefix("boots ")).unwrap();

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-/// Connections that the console's port accepts from all clients together.
+/// The total connection limit of the console port.
 const CONSOLE_CONNECTIONS: usize = 256;
 
 pub(crate) fn console_address(cluster: &Cluster) -> SocketAddr {

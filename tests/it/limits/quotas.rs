@@ -1,4 +1,4 @@
-//! Quotas are the cluster's: what one node was told, every node goes by, also after checkpoints and restarts.
+//! Quotas are cluster-wide: every node enforces them, including after checkpoints and restarts.
 
 use client::ErrorCode;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ async fn a_quota_that_was_set_counts_on_every_node_and_after_restarts_of_all() {
     };
     assert_eq!((&versions()["value"], &versions()["default"]), (&json!(100), &json!(100)));
 
-    // A refused command changes nothing.
+    // A rejected command changes nothing.
     for (arguments, code) in [
         (&["cluster", "set-quota", "versions-per-secret", "9"][..], 1),
         (&["cluster", "set-quota", "versions-per-secret", "18446744073709551615"], 1),
@@ -53,7 +53,7 @@ async fn a_quota_that_was_set_counts_on_every_node_and_after_restarts_of_all() {
     }
     past_the_quotas_everything_is_refused(&cluster, &ids).await;
 
-    // From the checkpoint alone, and then from the log behind it.
+    // Restart from the checkpoint alone, then with log entries after it.
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
     restart_all(&cluster, &ids).await;
     past_the_quotas_everything_is_refused(&cluster, &ids).await;
@@ -69,7 +69,7 @@ async fn a_quota_that_was_set_counts_on_every_node_and_after_restarts_of_all() {
     cluster.common_digest().await.unwrap();
 }
 
-/// The secret `s` has as many versions and tags as it may have, whichever node is asked.
+/// Asserts that every node rejects more versions and tags for the secret `s`.
 async fn past_the_quotas_everything_is_refused(cluster: &Cluster, ids: &[u64]) {
     for id in ids {
         let node = cluster.signed(*id).unwrap();

@@ -1,4 +1,5 @@
-//! Bad input and bad manners: a clear error in the protocol's own form, and the node goes on for everybody else.
+//! Malformed input and misbehaving clients get a clear error in their own protocol, and the node keeps serving everyone
+//! else.
 
 use std::fs;
 use std::sync::Arc;
@@ -33,23 +34,23 @@ const NODE: u64 = 1;
 const SECRET: &str = "limits/pulse";
 const GET: &str = "/conclave.secrets.v1.Secrets/GetSecretValue";
 const IDLE_CONNECTIONS: usize = 2_000;
-/// Connections on which nothing is ever said, with and without TLS.
+/// The number of connections that never send anything, with and without TLS.
 const SILENT_CONNECTIONS: usize = 200;
 const HALF_SENT: usize = 1_000;
-/// Streams of one connection on which requests are half sent.
+/// The number of streams with partial requests on each connection.
 const HALF_SENT_PER_CONNECTION: usize = 50;
-/// Bytes by which the node may grow for a connection or a request, and for everything else.
+/// The allowed memory growth per connection or request, and for everything else.
 const BYTES_EACH: usize = 48 << 10;
 const BYTES_BESIDE: usize = 64 << 20;
-/// Requests at once that are as expensive as the limits allow.
+/// The number of concurrent requests that are as expensive as the limits allow.
 const COSTLY_REQUESTS: usize = 16;
-/// Number of unauthenticated requests of the largest size at once. The node may hold the body of each, and a copy while
-/// it grows.
+/// The number of concurrent unauthenticated requests of the maximum size. The node may hold each body, plus a copy
+/// while the buffer grows.
 const STRANGERS: usize = 24;
 const BYTES_OF_STRANGER: usize = 2 * limits::REQUEST_BODY_BYTES;
-/// Pause between the reads of the client that goes on with its work.
+/// The interval between reads by the well-behaved client.
 const PULSE: Duration = Duration::from_millis(25);
-/// Wrong signatures after which the next one must have been throttled.
+/// The number of wrong signatures within which throttling must start.
 const GUESSES: usize = 1_000;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -80,12 +81,12 @@ async fn idle_and_half_sent_requests_cost_a_bounded_amount_of_memory() {
     let silent = silent_connections(&cluster).await;
     let half_sent = HalfSent::begin(&cluster).await;
     let with_all = resident(&cluster);
-    // Each is answered or closed, by the node's own clock.
+    // The node times out each request with a response or by closing the connection.
     half_sent.end().await;
     for mut connection in silent {
         assert_eq!(read_to_end(&mut connection).await, b"");
     }
-    // The idle ones have a client that is alive, so they stay.
+    // Idle connections stay open, because their clients are alive.
     for channel in &idle_connections {
         assert_eq!(health(channel.clone()).await, StatusCode::OK);
     }
@@ -99,7 +100,7 @@ async fn idle_and_half_sent_requests_cost_a_bounded_amount_of_memory() {
     pulse.stop(&cluster, before, idle + 2 * SILENT_CONNECTIONS + HALF_SENT).await;
 }
 
-/// The nodes have one thread each, which the requests would keep for minutes if they were let.
+/// Each node has one thread, which these requests would occupy for minutes without a budget.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_most_expensive_listings_leave_the_leader_in_its_place() {
@@ -117,13 +118,13 @@ async fn the_most_expensive_listings_leave_the_leader_in_its_place() {
         async move { client.call(operation, &json!({"Filters": expensive_requests::filters()})).await.unwrap() }
     });
     for answer in listings.collect::<JoinSet<_>>().join_all().await {
-        // On a slow machine some come too late.
+        // Some requests time out on a slow machine.
         assert!(matches!(answer.status.as_u16(), 200 | 503), "{} {}", answer.status, answer.body);
     }
     assert_eq!(leadership(&cluster, leader).await, before);
 }
 
-/// The leader, and the term of the node that led at first.
+/// Returns the current leader, and the Raft term of the original `leader`.
 async fn leadership(cluster: &Cluster, leader: u64) -> (u64, u64) {
     let term = until_async("the term of the leader", PATIENCE, async || {
         let nodes = cluster.status(None).await?.unwrap_or_default();
@@ -133,7 +134,7 @@ async fn leadership(cluster: &Cluster, leader: u64) -> (u64, u64) {
     (cluster.leader(None).await.unwrap(), term.await.unwrap())
 }
 
-/// The credentials cannot be checked, so all bytes are held until the deadline.
+/// The credentials cannot be checked, so the node holds each body until the deadline.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_strangers_send_takes_no_more_memory_than_its_bytes() {
@@ -174,7 +175,7 @@ async fn what_strangers_send_takes_no_more_memory_than_its_bytes() {
     assert!(most <= bound, "the node grew from {before} to {most} bytes, which is more than {bound}");
 }
 
-/// A client that goes on with its work, one read after the other.
+/// A well-behaved client that reads sequentially in the background.
 struct Pulse {
     stop: Arc<AtomicBool>,
     task: JoinHandle<(usize, Duration)>,
@@ -203,7 +204,7 @@ impl Pulse {
         Self { stop, task }
     }
 
-    /// Ends it, and looks at what the node has become.
+    /// Stops the client and asserts that the node's peak memory stayed within bounds.
     async fn stop(self, cluster: &Cluster, before: usize, clients: usize) {
         self.stop.store(true, Ordering::Relaxed);
         let (reads, slowest) = self.task.await.unwrap();
@@ -303,17 +304,17 @@ async fn over_grpc(cluster: &Cluster) {
     let cases: Vec<(&str, Vec<u8>, Code, &str)> = vec![
         ("/conclave.secrets.v1.Secrets/Frobnicate", frame(b""), Code::Unimplemented, "UnknownOperationException"),
         ("/nothing.v1.Nothing/Nothing", frame(b""), Code::Unimplemented, "UnknownOperationException"),
-        // A number where a text stands, a text that is not UTF-8, a length beyond the message, groups in groups.
+        // An integer in a string field, invalid UTF-8, a length past the end of the message, and nested groups.
         (GET, frame(&[0x08, 0x07]), malformed, serialization),
         (GET, frame(&[0x0a, 0x02, 0xff, 0xfe]), malformed, serialization),
         (GET, frame(&[0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f]), malformed, serialization),
         (GET, frame(&deep), malformed, serialization),
         (GET, frame(&[0xff; 100]), malformed, serialization),
-        // Cut in the frame's head, in the message, and before both.
+        // Truncated in the frame header, in the message, and before both.
         (GET, vec![0, 0, 0], malformed, serialization),
         (GET, frame(&[0x0a, 0x04, b'n', b'a', b'm', b'e'])[..8].to_vec(), malformed, serialization),
         (GET, Vec::new(), malformed, serialization),
-        // Said to be compressed, said to be larger than any message.
+        // Frames that claim to be compressed or to exceed the size limit.
         (GET, [&[1, 0, 0, 0, 2], &b"{}"[..]].concat(), malformed, serialization),
         (GET, vec![7, 0, 0, 0, 0], malformed, serialization),
         (GET, vec![0, 0xff, 0xff, 0xff, 0xff], Code::ResourceExhausted, "RequestEntityTooLargeException"),
@@ -325,7 +326,7 @@ async fn over_grpc(cluster: &Cluster) {
     }
 }
 
-/// A message as gRPC frames it.
+/// Wraps a message in a gRPC frame.
 fn frame(message: &[u8]) -> Vec<u8> {
     let length = u32::try_from(message.len()).unwrap().to_be_bytes();
     [&[0], &length[..], message].concat()
@@ -341,7 +342,7 @@ async fn call(mut channel: Channel, path: &str, body: Body) -> Result<Response<B
     GrpcService::call(&mut channel, request).await
 }
 
-/// The status in the headers or in the trailers of an answer.
+/// Extracts the gRPC status from the headers or trailers of a response.
 async fn status_of(response: Response<Body>) -> Status {
     let (head, body) = response.into_parts();
     assert_eq!(head.status, StatusCode::OK);
@@ -370,19 +371,19 @@ async fn http1_garbage_is_answered(cluster: &Cluster) {
     ];
     for (sent, status) in cases {
         let mut connection = tls(cluster, "http/1.1").await;
-        // The node may have heard enough before the end.
+        // The node may close the connection before the write completes.
         let _heard_enough = connection.write_all(sent.as_bytes()).await;
         let answer = read_to_end(&mut connection).await;
         let answer = String::from_utf8_lossy(&answer);
         assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{sent:.60?}: {answer}");
     }
-    // The node does not hear this to its end, so its answer may be lost on the way.
+    // The node closes the connection without reading everything, so its response may be lost.
     let mut connection = tls(cluster, "http/1.1").await;
     let endless = format!("POST / HTTP/1.1\r\nhost: x\r\nauthorization: {}\r\n\r\n", "A".repeat(1 << 20));
     let _heard_enough = connection.write_all(endless.as_bytes()).await;
     let answer = read_to_end(&mut connection).await;
     assert!(answer.is_empty() || answer.starts_with(b"HTTP/1.1 431 "), "{}", String::from_utf8_lossy(&answer));
-    // A connection without even TLS.
+    // A plaintext connection.
     let mut plain = TcpStream::connect(cluster.node(NODE).unwrap().client_addr).await.unwrap();
     plain.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
     let answer = String::from_utf8(read_to_end(&mut plain).await).unwrap();
@@ -394,7 +395,7 @@ async fn http2_garbage_ends_the_connection(cluster: &Cluster) {
     const HEADERS: u8 = 1;
     const RST_STREAM: u8 = 3;
     const CONTINUATION: u8 = 9;
-    // GET https://x/, by HPACK's static table.
+    // `GET https://x/`, encoded with the HPACK static table.
     let get = [0x82, 0x87, 0x84, 0x41, 0x01, b'x'];
     let resets = (0..1_000u32)
         .flat_map(|n| [h2_frame(HEADERS, 5, 2 * n + 1, &get), h2_frame(RST_STREAM, 0, 2 * n + 1, &[0; 4])]);
@@ -416,7 +417,7 @@ async fn http2_garbage_ends_the_connection(cluster: &Cluster) {
         let answer = read_to_end(&mut connection).await;
         assert!(has_goaway(&answer), "{name}: {answer:?}");
     }
-    // A preface that is none, and one that never ends.
+    // An invalid connection preface, and an incomplete one.
     let mut connection = tls(cluster, "h2").await;
     connection.write_all(b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n").await.unwrap();
     read_to_end(&mut connection).await;
@@ -449,12 +450,12 @@ async fn guesses_are_throttled(good: &SignedClient) {
     let looked_at = codes.len() - 1;
     assert!(codes[..looked_at].iter().all(|code| code == "UnrecognizedClientException"), "{codes:?}");
     say(&format!("throttled after {looked_at} wrong signatures"));
-    // A client with a good signature from the same address is served.
+    // A client at the same address with a valid signature is still served.
     let answer = good.call("GetSecretValue", &body).await.unwrap();
     assert_eq!(answer.json().unwrap()["SecretString"], Value::from("value"));
 }
 
-/// Connections that have made one request and stay.
+/// Opens connections that make one request and then stay idle.
 async fn idle_connections(cluster: &Cluster, count: usize) -> Vec<Channel> {
     let mut connecting = JoinSet::new();
     let mut connected = Vec::with_capacity(count);
@@ -478,7 +479,7 @@ async fn health(mut channel: Channel) -> StatusCode {
     GrpcService::call(&mut channel, request).await.unwrap().status()
 }
 
-/// Connections that say nothing, half of them not even in TLS.
+/// Opens connections that send nothing. Half of them do not even start TLS.
 async fn silent_connections(cluster: &Cluster) -> Vec<Connection> {
     let address = cluster.node(NODE).unwrap().client_addr;
     let mut silent: Vec<Connection> = Vec::new();
@@ -493,7 +494,7 @@ trait Socket: tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin {}
 impl<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin> Socket for S {}
 type Connection = Box<dyn Socket>;
 
-/// Requests that were begun and will never be finished.
+/// Partial requests that are never completed.
 struct HalfSent {
     heads: Vec<TlsStream<TcpStream>>,
     bodies: Vec<TlsStream<TcpStream>>,
@@ -528,10 +529,10 @@ impl HalfSent {
         Self { heads, bodies, messages }
     }
 
-    /// Waits until the node has had enough of each.
+    /// Waits until the node has timed out each request.
     async fn end(self) {
         for mut connection in self.heads {
-            // There is no request yet that could be answered.
+            // The request head is incomplete, so there may be no response.
             let answer = read_to_end(&mut connection).await;
             assert!(answer.is_empty() || answer.starts_with(b"HTTP/1.1 408 "), "{answer:?}");
         }
@@ -556,19 +557,19 @@ async fn tls(cluster: &Cluster, protocol: &str) -> TlsStream<TcpStream> {
     TlsConnector::from(Arc::new(config)).connect(name, socket).await.unwrap()
 }
 
-/// All that comes until the node ends the connection, by whatever means.
+/// Reads until the node closes or resets the connection.
 async fn read_to_end(connection: &mut (impl tokio::io::AsyncRead + Unpin)) -> Vec<u8> {
     let mut all = Vec::new();
     let _reset = tokio::time::timeout(PATIENCE, connection.read_to_end(&mut all)).await.expect("an end");
     all
 }
 
-/// Bytes of memory that the node has now.
+/// Returns the node's resident memory in bytes.
 fn resident(cluster: &Cluster) -> usize {
     memory(cluster, "VmRSS:")
 }
 
-/// The most that it has had.
+/// Returns the node's peak resident memory in bytes.
 fn peak(cluster: &Cluster) -> usize {
     memory(cluster, "VmHWM:")
 }
@@ -579,7 +580,7 @@ fn memory(cluster: &Cluster, name: &str) -> usize {
     line.trim().strip_suffix(" kB").unwrap().parse::<usize>().unwrap() << 10
 }
 
-/// For this process and those it starts.
+/// Raises the open file limit for this process and its children.
 fn allow_open_files(count: usize) {
     let limit = getrlimit(Resource::Nofile);
     let wanted = u64::try_from(count).unwrap();

@@ -1,4 +1,4 @@
-//! Requests within the limits on their size cannot make a node do unlimited work.
+//! Requests within the size limits cannot make a node do unbounded work.
 
 use client::CreateSecret;
 use testkit::Cluster;

@@ -1,5 +1,5 @@
-//! A backup has every write that was acknowledged before it began, and shows nothing of it without the keyfile.
-//! Whatever is killed meanwhile, a file under a final name is whole.
+//! A backup contains every write acknowledged before it started, and reveals nothing without the keyfile. A file with
+//! its final name is complete, whichever process is killed during the backup.
 
 use std::fs::{self, File};
 use std::io::BufReader;
@@ -26,26 +26,25 @@ use uuid::Uuid;
 use crate::docs::follow;
 use crate::support::bulk;
 
-/// Kills of the command, and as many of a node.
+/// The number of times to kill the command, and likewise a node. Override with `CONCLAVE_TEST_BACKUP_KILLS`.
 const KILLS: u32 = 3;
-/// Large secrets, so that a backup takes a while; and so many that a store gets one in several parts.
+/// Numbers of large secrets: enough to slow down a backup, and enough to force a multipart upload.
 const LARGE: usize = 100;
 const LARGE_FOR_PARTS: usize = 350;
-/// A part of all names, and so of all ARNs; and one of all values.
+/// Markers embedded in all names (and thus ARNs) and in all values.
 const NAME: &str = "canary-of-all-names";
 const VALUE: &str = "canary-of-all-values";
-/// The page whose steps are followed, and the file in them.
+/// The manual page whose steps the test runs, and the file name that those steps use.
 const GUIDE: &str = "deploy/docs/operations/backup-restore.md";
 const BACKUP_OF_GUIDE: &str = "conclave-7f0c1c9e-e1-i48211907.backup";
-/// Time for one write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Pause of a client whose write failed.
+/// The delay after a failed write.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Clients that create secrets, one at each node, and the secrets that were acknowledged.
+/// One client per node that creates secrets and records the acknowledged ones.
 struct Writers {
     acknowledged: Arc<Mutex<Vec<SecretArn>>>,
-    /// The tasks, which end with this value.
+    /// Aborted on drop.
     _clients: JoinSet<()>,
 }
 
@@ -71,7 +70,7 @@ impl Writers {
         Ok(Self { acknowledged, _clients: clients })
     }
 
-    /// The secrets that were acknowledged until now; there are more than at the last look.
+    /// Waits until more than `last` secrets are acknowledged, and returns them all.
     fn acknowledged(&self, last: usize) -> Result<Vec<SecretArn>> {
         until("acknowledged writes", PATIENCE, || {
             let acknowledged = self.acknowledged.lock().unwrap();
@@ -84,12 +83,11 @@ fn keyfile(cluster: &Cluster) -> PathBuf {
     cluster.dir().join("nodes/1/root.keyfile")
 }
 
-/// A command that makes a backup.
 fn create(cluster: &Cluster, place: &Path) -> Program {
     cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([place])
 }
 
-/// The state in a backup, opened with nothing but the keyfile.
+/// Decrypts the state in a backup using only the keyfile.
 fn state_in(backup: &Path, keyfile: &Path) -> Result<State> {
     let backup = BackupReader::begin(BufReader::new(File::open(backup)?))?;
     let keyfile = Keyfile::open(keyfile)?;
@@ -97,13 +95,13 @@ fn state_in(backup: &Path, keyfile: &Path) -> Result<State> {
     Ok(backup.receive(&barrier)?.state)
 }
 
-/// The files in a directory with that end of their names.
+/// Lists the files in `directory` with the given extension.
 pub(crate) fn files(directory: &Path, end: &str) -> Result<Vec<PathBuf>> {
     let files = fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     Ok(files.into_iter().filter(|path| path.extension().is_some_and(|extension| extension == end)).collect())
 }
 
-/// Opens every file with a final name as an operator would.
+/// Checks every file that has its final name, as an operator would.
 fn check_all(cluster: &Cluster, place: &Path) -> Result<usize> {
     let backups = files(place, "backup")?;
     for backup in &backups {
@@ -114,11 +112,11 @@ fn check_all(cluster: &Cluster, place: &Path) -> Result<usize> {
     Ok(backups.len())
 }
 
-/// Kills the command, or a node, some time after a backup was begun.
+/// Starts a backup, then kills the command or the `victim` node after a delay.
 async fn cut_off(cluster: &Cluster, place: &Path, victim: Option<u64>, after: Duration) -> Result<()> {
     let mut command = create(cluster, place).command();
     let mut command = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-    // The sleep waits for nothing: it is the time at which the crash strikes.
+    // This sleep sets the time of the crash; it is not for synchronization.
     tokio::time::sleep(after).await;
     match victim {
         Some(id) => {
@@ -153,7 +151,7 @@ async fn backups_have_all_acknowledged_writes_and_are_whole_whatever_is_killed()
         let missing = acknowledged.iter().filter(|arn| state.secret_by_arn(arn).is_none()).count();
         assert_eq!(missing, 0, "of {last}, in {made}");
         assert_eq!(made["secrets"], state.secret_count());
-        // Of what was cut off before nothing is left.
+        // No partial files remain from earlier interrupted backups.
         assert!(files(place.path(), "part").unwrap().is_empty());
 
         if round < kills {
@@ -174,7 +172,7 @@ async fn backups_have_all_acknowledged_writes_and_are_whole_whatever_is_killed()
     assert!(scan.bytes > (LARGE * bulk::VALUE_BYTES) as u64 && scan.findings.is_empty(), "{scan:?}");
 }
 
-/// Waits until the schedule has made a backup, or has failed to.
+/// Waits until a scheduled backup has succeeded or, if `has_failed`, has failed.
 fn turn(cluster: &Cluster, has_failed: bool) -> Result<Value> {
     until("a scheduled backup", PATIENCE, || {
         let told = cluster.conclave(["backup", "schedule", "show", "--output", "json"]).run()?.json()?;
@@ -199,7 +197,7 @@ async fn a_schedule_puts_backups_into_a_directory_of_the_nodes() {
     let status = cluster.conclave(["cluster", "status"]).run().unwrap().success().unwrap();
     assert!(status.contains("backups: "), "{status}");
 
-    // The steps of the guide. The keyfile opens the file with the old keyring, and with the new one.
+    // Follow the manual. The keyfile decrypts the backup with both the old and the new keyring.
     let elsewhere = TempDir::new().unwrap();
     let (directory, keyfile) = (elsewhere.path().display().to_string(), keyfile(&cluster).display().to_string());
     let path = format!("{}:/usr/bin:/bin", cluster.provision().binary().parent().unwrap().display());

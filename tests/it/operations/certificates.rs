@@ -1,4 +1,4 @@
-//! Certificates end, and authorities change, while clients go on.
+//! Certificates expire and CAs rotate without disrupting clients.
 
 use std::fs;
 use std::sync::Arc;
@@ -19,24 +19,23 @@ use uuid::Uuid;
 
 use crate::support::load::read;
 
-/// Certificates last for half a minute.
+/// Sets the certificate lifetime to 30 seconds.
 const BRIEF: [(&str, &str); 1] = [("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", "30")];
 /// Renewals that are waited for.
 const RENEWALS: usize = 12;
 /// Leaders that are killed while both authorities change.
 const KILLS: usize = 2;
-/// Line of a node that has renewed a certificate.
+/// The message that a node logs after it renews a certificate.
 const RENEWED: &str = "the node has renewed a certificate";
 /// The first account of a dev cluster.
 const ACCOUNT: &str = "123456789012";
 const NAME: &str = "certificates/read";
 const VALUE: &str = "always the same";
-/// Pause of a reader between two reads.
 const PAUSE: Duration = Duration::from_millis(20);
-/// More days than any certificate lasts that is not an authority's.
+/// A number of days that exceeds the lifetime of every leaf certificate.
 const LONG: u32 = 400;
 
-/// Clients that read from some nodes until they are stopped, over connections that stay and over new ones.
+/// Clients that read from a set of nodes until stopped, over both persistent and new connections.
 struct Readers {
     tasks: JoinSet<Vec<String>>,
     stop: Arc<AtomicBool>,
@@ -71,7 +70,7 @@ impl Readers {
         Self { tasks, stop, reads }
     }
 
-    /// Ends the reads, none of which may have failed.
+    /// Stops the readers and asserts that no read failed.
     async fn stop(mut self) {
         self.stop.store(true, Ordering::Relaxed);
         while let Some(failures) = self.tasks.join_next().await {
@@ -94,7 +93,7 @@ fn certificates(cluster: &Cluster) -> Value {
     run(cluster, &["certificates", "--output", "json"]).json().unwrap()
 }
 
-/// Waits until the nodes have told of two certificates each, which they renew themselves.
+/// Waits until every node reports two certificates that it renews automatically.
 async fn until_all_renew_themselves(cluster: &Cluster) {
     let count = 2 * cluster.ids().unwrap().len();
     until_async("all nodes to renew their certificates", PATIENCE, async || {
@@ -106,13 +105,14 @@ async fn until_all_renew_themselves(cluster: &Cluster) {
     .unwrap();
 }
 
-/// Renewals since the start of the cluster.
+/// Counts the renewals since the cluster started.
 fn renewals(cluster: &Cluster) -> usize {
     let logs = cluster.nodes().unwrap().into_iter().map(|node| fs::read_to_string(node.log).unwrap_or_default());
     logs.map(|log| log.matches(RENEWED).count()).sum()
 }
 
-/// The present authority of a role: its number, whether the one before it counts too, and the nodes that it waits for.
+/// Describes the current CA for `role`: its number, whether its predecessor is still trusted, and the nodes that the
+/// rotation is waiting for.
 fn authority(cluster: &Cluster, role: &str) -> (u64, bool, Vec<u64>) {
     let told = certificates(cluster);
     let found = told["authorities"].as_array().unwrap().iter().find(|told| told["authority"] == role).unwrap();
@@ -145,7 +145,7 @@ async fn certificates_and_authorities_are_renewed_without_a_failed_request() {
     readers.stop().await;
     assert_eq!(pids(), before, "no node was restarted");
 
-    // Both authorities change while a follower is away, which the last step waits for.
+    // Rotate both CAs while a follower is down. The last step waits for that follower.
     let leader = cluster.leader(None).await.unwrap();
     let away = *ids.iter().find(|id| **id != leader).unwrap();
     let others: Vec<u64> = ids.iter().copied().filter(|id| *id != away).collect();
@@ -167,7 +167,7 @@ async fn certificates_and_authorities_are_renewed_without_a_failed_request() {
     readers.stop().await;
     assert_eq!(authority(&cluster, "server"), (2, false, Vec::new()));
 
-    // And again while leaders die.
+    // Rotate again while leaders are killed.
     for role in ["node", "server"] {
         run(&cluster, &["authority", "rotate", role]).success().unwrap();
     }
@@ -236,7 +236,7 @@ async fn a_bad_file_leaves_the_old_certificate_in_place_and_a_good_one_is_used()
     .unwrap();
 }
 
-/// Waits for a line of a node's metrics, whose text is made once a second.
+/// Waits for a line to appear in a node's metrics, which are rendered once per second.
 async fn until_metrics_have(connect: impl Fn() -> Channel, line: &str) {
     let line = format!("\n{line}\n");
     until_async(&line, PATIENCE, async || Ok(http_get(connect(), "/metrics").await?.1.contains(&line).then_some(())))
@@ -262,7 +262,7 @@ async fn a_cluster_that_was_off_for_longer_than_its_certificates_last_serves_aga
     for node in &nodes {
         cluster.restart_command(node.id).envs(later.clone()).run().unwrap().success().unwrap();
     }
-    // The operator's own certificate has ended too, and counts by its date.
+    // The operator's certificate has expired too, and its expiry is enforced, so issue a new one.
     let (operator, renewed) = (cluster.dir().join("operator"), cluster.dir().join("renewed"));
     let issue = cluster.conclave(["operator", "issue-root", "--account-id", ACCOUNT, "--dir"]).args([&operator]);
     issue.args(["--out"]).args([&renewed]).envs(later.clone()).run().unwrap().success().unwrap();

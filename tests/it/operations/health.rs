@@ -1,4 +1,4 @@
-//! Health and metrics, which ask for no credential.
+//! Tests the health and metrics endpoints, which require no credentials.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ async fn get(cluster: &Cluster, address: &str, path: &str) -> Result<String, u16
     }
 }
 
-/// The health that a load balancer learns over gRPC.
+/// Runs a gRPC health check, as a load balancer would.
 async fn grpc_health(cluster: &Cluster, address: &str) -> ServingStatus {
     let authority = std::fs::read_to_string(cluster.variable("CONCLAVE_CA").unwrap()).unwrap();
     let without_certificate = net::tls::client_config(&authority, None).unwrap();
@@ -52,7 +52,7 @@ async fn metrics_are_on_the_client_port_until_they_have_one_of_their_own() {
     assert_eq!(get(&cluster, &free, "/healthz").await, Err(404), "it has metrics and nothing else");
     assert!(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 0\n"));
 
-    // A sealed node is a new process with the same ports.
+    // Sealing starts a new process on the same ports.
     conclave(&cluster, &["operator", "seal"]);
     until_sealed(&cluster, &cluster.ids().unwrap());
     assert!(get(&cluster, &free, "/metrics").await.unwrap().contains("\nconclave_sealed 1\n"));

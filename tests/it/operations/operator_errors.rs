@@ -1,4 +1,4 @@
-//! Mistakes and damage that an operator meets: each has a clear answer, and nothing is changed.
+//! Operator mistakes and damaged files produce clear errors and change nothing.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -32,7 +32,7 @@ fn a_node_is_added_only_when_it_answers_as_that_node() {
     let config = issue(&cluster, 2, &own.path().join("2"), client, peer);
     let peer_addr = format!("127.0.0.1:{peer}");
 
-    // Nobody there, and another node there.
+    // First nothing listens at the address, then a different node does.
     let dead = add(&cluster, 2, &peer_addr, client);
     refused_without_a_change(&cluster, &dead, &format!("node 2 does not answer at {peer_addr}"));
     let first = cluster.node(1).unwrap();
@@ -57,7 +57,7 @@ fn a_node_is_added_only_when_it_answers_as_that_node() {
     let endpoint = [("CONCLAVE_ENDPOINTS", format!("127.0.0.1:{client}"))];
     let alone = cluster.conclave(["cluster", "status"]).envs(endpoint).run().unwrap();
     assert!(alone.code == REFUSED && alone.stderr.contains("node 2 is in no cluster yet"), "{alone:?}");
-    // A script that removes an id that was never added is told so.
+    // Removing an ID that was never added says so.
     let removed = cluster.conclave(["cluster", "remove-node", "8"]).run().unwrap().success().unwrap();
     assert!(removed.starts_with("node 8 was no member; its id can no longer be used\n"), "{removed}");
 
@@ -90,7 +90,7 @@ fn a_node_id_is_issued_once() {
     let (reissued, out) = run("reissued", &["--reissue", "--install-dir", "/etc/conclave", "--output", "json"]);
     assert_eq!(reissued.json().unwrap()["tls"], out.join("tls").display().to_string());
 
-    // The operator's keyring is of the first day. The node has a newer one, which nothing may replace.
+    // The operator's keyring dates from initialization. It must not replace the node's newer one.
     assert_eq!(names_in(&out), BTreeSet::from(["tls".to_owned()]));
     cluster.conclave(["secret", "create", "s"]).stdin("value").run().unwrap().success().unwrap();
     for line in [&["operator", "rotate-barrier"][..], &["cluster", "snapshot"]] {
@@ -126,7 +126,7 @@ async fn one_address_is_enough_to_unseal_every_node() {
     assert_eq!(through_first(&["operator", "seal-status"]).code, OK);
     assert_eq!(through_first(&["operator", "seal-status", "--exit-code"]).code, REFUSED);
 
-    // One that cannot be opened is named, and the others are open.
+    // A node that cannot be unsealed is reported, and the others are unsealed.
     seal::hide_keyfile(&cluster, 3);
     let partly = through_first(&["operator", "unseal"]);
     assert_eq!(partly.code, REFUSED, "{partly:?}");
@@ -149,11 +149,11 @@ async fn one_address_is_enough_to_unseal_every_node() {
     let told: Vec<u64> = told["nodes"].as_array().unwrap().iter().map(|node| node["id"].as_u64().unwrap()).collect();
     assert_eq!(told, ids);
 
-    // A node that was removed, and that the environment still names, is not missed.
+    // A removed node that is still among the configured endpoints does not cause a failure.
     cluster.kill_9(&[3]).unwrap();
     cluster.conclave(["cluster", "remove-node", "3"]).run().unwrap().success().unwrap();
     for line in [&["operator", "unseal"][..], &["operator", "seal-status"]] {
-        // Until the other follower knows of it, too.
+        // Retry until the other follower has learned of the removal too.
         until(&format!("{line:?} to succeed"), PATIENCE, || {
             Ok((cluster.conclave(line).run()?.code == OK).then_some(()))
         })
@@ -171,7 +171,7 @@ fn a_node_that_was_removed_is_not_asked_for_the_state_of_the_others() {
         let line = ["cluster", "status", "--output", "json"];
         cluster.conclave(line).envs([("CONCLAVE_ENDPOINTS", endpoints)]).run().unwrap()
     };
-    // At once, while it may not know yet.
+    // Query immediately, while the node may not yet know that it was removed.
     let alone = status(&removed);
     assert!(alone.code == REFUSED && alone.stderr.contains("was removed from the cluster"), "{alone:?}");
     let endpoints = format!("{removed},{}", cluster.node(1).unwrap().client_addr);
@@ -194,7 +194,7 @@ fn shares_are_never_on_the_screen() {
     let made = cluster.conclave(add).run().unwrap().json().unwrap();
     let shares: Vec<&str> = made["shares"].as_array().unwrap().iter().map(|share| share.as_str().unwrap()).collect();
 
-    // Given up in the middle, a change of the shares says which ones count.
+    // An interrupted rekey reports which shares are valid.
     let mut given_up = Terminal::start(&cluster.conclave(["operator", "rekey", "--shares", "3", "--threshold", "2"]));
     given_up.shows("Share 1");
     given_up.interrupt();
@@ -202,7 +202,7 @@ fn shares_are_never_on_the_screen() {
     given_up.shows("Both are good");
 
     let unseal = || {
-        // Where it was just opened it does not serve yet.
+        // Retry, because a node that was just unsealed may not be serving yet.
         until("the node to be sealed", PATIENCE, || {
             Ok((cluster.conclave(["operator", "seal"]).run()?.code == OK).then_some(()))
         })
@@ -214,7 +214,7 @@ fn shares_are_never_on_the_screen() {
         terminal
     };
 
-    // The others are pasted while the node is busy with the first one.
+    // Paste the remaining shares while the node is still processing the first.
     let mut terminal = unseal();
     cluster.pause(1).unwrap();
     terminal.types(&format!("{}\n", shares[0]));
@@ -320,7 +320,7 @@ fn a_damaged_store_is_named_with_the_way_out() {
     let segment = node.log_segments().unwrap().remove(0);
     for (file, store) in [(segment, "log"), (node.data_dir.join("state/sled/db"), "state")] {
         let whole = fs::read(&file).unwrap();
-        // Whatever the beginning of the file is for, it is not this.
+        // Invert the first 4 KiB, which corrupts the file whatever its format.
         let damaged: Vec<u8> =
             whole.iter().enumerate().map(|(at, byte)| if at < 4_096 { !byte } else { *byte }).collect();
         fs::write(&file, damaged).unwrap();
@@ -347,7 +347,7 @@ fn dev_reports_the_death_of_a_node_that_it_did_not_start() {
     };
     cluster.kill_9(&[2]).unwrap();
     deaths(1);
-    // With its option on either side of the subcommand.
+    // The option works both before and after the subcommand.
     let line = ["dev", "restart-node", "2", "--data-dir"];
     cluster.conclave(line).args([cluster.dir()]).run().unwrap().success().unwrap();
     cluster.kill_9(&[2]).unwrap();
@@ -368,7 +368,7 @@ fn dev_whose_first_start_failed_is_free_to_choose_anew() {
     assert_eq!(cluster.terminate().unwrap(), OK);
     let environment = cluster.environment().clone();
 
-    // Once it was ready it stays what it is; `env` is written whenever it is.
+    // Once the cluster has been ready, its settings are fixed. `env` is rewritten each time it becomes ready.
     let other = cluster.conclave(["dev", "--access-key-id", "other1", "--secret-access-key", "x", "--data-dir"]);
     assert_eq!(other.args([dir.path()]).run().unwrap().code, USAGE);
     let id = cluster.variable("AWS_ACCESS_KEY_ID").unwrap();
@@ -398,7 +398,7 @@ fn a_reader_that_has_had_enough_is_no_error() {
     }
 }
 
-/// A `conclave server` that a test has started by itself.
+/// A `conclave server` process started directly by a test.
 struct Server(Child);
 
 impl Server {
@@ -460,7 +460,7 @@ fn commands_report_a_missing_quorum() {
     }
 }
 
-/// Issues a node of the cluster and answers its configuration.
+/// Runs `issue-node` and returns the path of the new node's configuration.
 fn issue(cluster: &Cluster, id: u64, out: &Path, client: u16, peer: u16) -> PathBuf {
     let numbers = [id.to_string(), client.to_string(), peer.to_string()];
     let [id, client, peer] = numbers.each_ref().map(String::as_str);

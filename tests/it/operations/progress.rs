@@ -1,4 +1,4 @@
-//! Long commands show progress on a terminal, and nowhere else.
+//! Long-running commands show progress only on a terminal.
 
 use tempfile::TempDir;
 use testkit::Cluster;

@@ -1,4 +1,4 @@
-//! The files in `deploy/observability` work in a real Prometheus, with the metrics that nodes really have.
+//! Tests the files in `deploy/observability` in a real Prometheus, against the metrics that nodes export.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,9 +11,9 @@ use testkit::{Cluster, PATIENCE, Program, free_port, tool, until, until_async};
 
 use crate::support::server::Running;
 
-/// A part of the secret's name, its value and a user's name.
+/// A marker embedded in the secret's name and value, and in a user name.
 const CANARY: &str = "canary-of-metrics";
-/// The nodes in `prometheus.yml`.
+/// The scrape targets in `prometheus.yml`.
 const TARGETS: &str = "node1.example.com:7400, node2.example.com:7400, node3.example.com:7400";
 
 fn folder() -> PathBuf {
@@ -24,13 +24,13 @@ fn file(name: &str) -> String {
     fs::read_to_string(folder().join(name)).unwrap()
 }
 
-/// A program of Prometheus, which runs in that folder.
+/// Returns a command that runs a Prometheus binary in `folder`.
 fn program(name: &str, folder: &Path) -> Program {
     let programs = tool("prometheus").unwrap();
     Program::new(programs.join(name), folder).in_directory(folder)
 }
 
-/// The first group of each match.
+/// Returns the first capture group of each match.
 fn found(pattern: &str, text: &str) -> BTreeSet<String> {
     Regex::new(pattern).unwrap().captures_iter(text).map(|found| found[1].to_owned()).collect()
 }
@@ -88,7 +88,7 @@ async fn prometheus_has_data_for_each_query_and_sees_a_node_die() {
     prometheus.until_there_is(r#"count(ALERTS{alertname="ConclavePeerUnreachable",peer="3"}) == 2"#);
 }
 
-/// Three reads on node 1, a denied one, one with a wrong signature, and an operation that does not exist.
+/// Sends node 1 three reads, a denied read, a request with a wrong signature, and an unknown operation.
 async fn make_requests(cluster: &Cluster) {
     let (root, secret) = (cluster.signed(1).unwrap(), json!({"SecretId": CANARY}));
     cluster.conclave(["secret", "create", CANARY]).stdin(CANARY).run().unwrap().success().unwrap();
@@ -114,7 +114,7 @@ async fn the_text_is_clean_and_its_page_is_true(cluster: &Cluster, home: &Path) 
     assert_eq!(found(r"`(\w+)`", &first_cells), found(r"# TYPE conclave_(\w+)", &text));
 }
 
-/// A Prometheus with the shipped configuration, which reads a cluster every two seconds.
+/// A Prometheus server with the shipped configuration, which scrapes a cluster every two seconds.
 struct Prometheus {
     promtool: Program,
     _server: Running,
@@ -136,7 +136,7 @@ impl Prometheus {
         Self { promtool, _server: server }
     }
 
-    /// Waits until a query has a result.
+    /// Waits until a query returns a result.
     fn until_there_is(&self, query: &str) {
         until(query, PATIENCE, || Ok(self.promtool.clone().args([query]).run()?.stdout.contains("=>").then_some(())))
             .unwrap();

@@ -1,4 +1,4 @@
-//! The data that released builds have stored opens in this one, whole, and comes back from a backup.
+//! This build loads all data stored by released builds, and restores it from backups.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::operations::restore::backup;
 use crate::support::python::script;
 use crate::support::restored_node::Restored;
 
-/// The place in the text files of an archive where its directory's path belongs.
+/// The placeholder for the directory path in an archive's text files.
 const DIRECTORY: &str = "@DIR@";
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -98,7 +98,7 @@ async fn opens_whole(release: &Release) {
     }
 }
 
-/// Unpacks an archive to `directory`, whose path its text files then name.
+/// Unpacks an archive to `directory`, and substitutes that path in its text files.
 fn unpack(archive: &Path, directory: &Path) -> Result<()> {
     let home = tempfile::tempdir()?;
     let unpack = "import sys, tarfile; tarfile.open(sys.argv[1], 'r:xz').extractall(sys.argv[2])";

@@ -1,4 +1,4 @@
-//! A cluster comes back from a backup with its secrets and clients, and without what has ended.
+//! A restore from a backup recovers the cluster's secrets and clients, and keeps revoked credentials revoked.
 
 use std::fs;
 use std::os::unix::fs::OpenOptionsExt;
@@ -17,21 +17,21 @@ use crate::support::bulk;
 use crate::support::restored_node::Restored;
 use crate::support::server::{Running, server};
 
-/// Users with an access key and a session each.
+/// The number of users, each with an access key and a session. Override with `CONCLAVE_TEST_RESTORED_KEYS`.
 const USERS: usize = 4;
 /// Restores that are killed.
 const KILLS: usize = 3;
-/// A restore that is killed dies before that time.
+/// The maximum delay before a restore is killed.
 const KILLED_MS: u64 = 400;
-/// Large secrets, beside which an increment is small.
+/// Enough large secrets to make an incremental backup small by comparison.
 const LARGE: usize = 20;
-/// Least time between two scheduled backups.
+/// The minimum interval between scheduled backups.
 const SHORTEST_INTERVAL: Duration = Duration::from_mins(1);
 const NAME: &str = "restore/db";
-/// The page whose steps are followed.
+/// The manual page whose steps the test runs.
 const GUIDE: &str = "deploy/docs/operations/backup-restore.md";
 
-/// Credentials of a user, or of a session.
+/// User or session credentials.
 struct Credentials {
     id: String,
     secret: String,
@@ -78,7 +78,7 @@ async fn sessions(of: &[Credentials], at: &SignedClient) -> Vec<Credentials> {
     sessions
 }
 
-/// Makes a backup, and answers the file.
+/// Creates a backup and returns its path.
 pub(crate) fn backup(cluster: &Cluster, place: &Path) -> PathBuf {
     let line = cluster.conclave(["backup", "create", "--output", "json", "--to"]).args([place]);
     place.join(line.run().unwrap().json().unwrap()["name"].as_str().unwrap())
@@ -105,7 +105,7 @@ async fn a_cluster_comes_back_and_what_has_ended_stays_ended() {
     let mut old = sessions(&users, &at).await;
     let first = backup(&cluster, place.path());
 
-    // The later backup knows of this, and the first one does not.
+    // These revocations are in the later backup, but not in the first.
     let (ended, kept) = users.split_at(users.len() / 2);
     for (number, key) in ended.iter().enumerate() {
         let name = user(number);
@@ -143,14 +143,14 @@ async fn a_cluster_comes_back_and_what_has_ended_stays_ended() {
     assert_eq!((get(&node, NAME).as_str(), &status(&node)["held"]), ("one", &Value::Bool(false)));
     drop(node);
 
-    // The steps of the guide take the newest backup.
+    // The manual's steps use the newest backup.
     let mut node = Restored::new(&cluster);
     node.follow(GUIDE, &["Restore a cluster"], place.path());
     node.start();
     assert_eq!((get(&node, NAME).as_str(), &status(&node)["held"]), ("two", &Value::Bool(false)));
 }
 
-/// Another keyfile and a file that is cut change nothing.
+/// Checks that a wrong keyfile or a truncated backup is rejected without side effects.
 fn refuses_what_does_not_open(node: &Restored<'_>, backup: &Path, place: &Path) {
     let (wrong, cut) = (place.join("wrong.keyfile"), place.join("cut"));
     let mut options = fs::OpenOptions::new();
@@ -167,7 +167,7 @@ fn refuses_what_does_not_open(node: &Restored<'_>, backup: &Path, place: &Path) 
     }
 }
 
-/// The files that a killed restore has left are whole, or no node starts with them.
+/// Checks that a killed restore leaves either complete files or files that no node starts from.
 fn killed_restores_leave_no_node(node: &Restored<'_>, backup: &Path) {
     for _ in 0..scaled(KILLS) {
         let mut command = node.restore(backup, &node.keyfile()).command();
@@ -177,14 +177,14 @@ fn killed_restores_leave_no_node(node: &Restored<'_>, backup: &Path) {
         let was_done = restore.wait().unwrap().success();
         let check = node.server(&["--check"]).run().unwrap();
         if check.code == Some(0) {
-            // The node would serve, so the command must not be given again.
+            // The restore completed and cannot be repeated over its result, so clean up first.
             node.directories().iter().for_each(|directory| fs::remove_dir_all(directory).unwrap());
         }
         assert!(check.code == Some(0) || !was_done, "{check:?}");
     }
 }
 
-/// The nodes of the old cluster end by themselves when they are started, and for good. The restored one goes on.
+/// Checks that nodes of the old cluster shut down permanently when started, while the restored node keeps serving.
 fn old_nodes_end(cluster: &Cluster, node: &Restored<'_>) {
     let before = status(node);
     let logs = TempDir::with_prefix("conclave-old-").unwrap();
@@ -214,7 +214,7 @@ async fn an_increment_brings_back_what_came_after_its_full_backup() {
     bulk::write(&cluster, LARGE, None).await.unwrap();
     run(&["secret", "create", NAME], "one");
     run(&["secret", "create", "restore/gone"], "one");
-    // The next full backup is on a leap day.
+    // Schedule full backups for leap days only.
     let schedule = ["backup", "schedule", "set", "--full", "cron(30 2 29 2 ? *)", "--every", "1m", "--to"];
     cluster.conclave(schedule).args([place.path()]).run().unwrap().success().unwrap();
     let made = |is_increment: bool| {
@@ -270,7 +270,7 @@ async fn a_clone_leaves_its_cluster_alone_and_one_secret_comes_back_by_itself() 
     let file = until("a scheduled backup", PATIENCE, || Ok(files(place.path(), "backup")?.pop())).unwrap();
     let then = Timestamp::now().to_string();
 
-    // It was overwritten, and then deleted for good.
+    // Overwrite the secret, and later delete it permanently.
     run(&["secret", "put", NAME], "two");
     run(&["secret", "recover", NAME, "--at", &then, "--as", "restore/copy"], "");
     assert_eq!([NAME, "restore/copy"].map(|name| run(&["secret", "get", name], "")), ["two", "one"]);

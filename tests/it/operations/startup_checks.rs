@@ -1,5 +1,5 @@
-//! A start that cannot go well is refused before anything is written, with the reason and the command that helps, and
-//! `server --check` finds the same.
+//! A node that cannot start correctly exits before it writes anything, and reports the cause and the command that fixes
+//! it. `server --check` detects the same problems.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,10 +14,10 @@ use testkit::{PATIENCE, until};
 use crate::encryption::seal::{NAME, VALUE, get_by};
 use crate::support::manual_cluster::ByHand;
 
-/// A user that is on every system and owns nothing.
+/// The UID of `nobody`.
 const NOBODY: u32 = 65_534;
 
-/// Every file under a directory with its content and its last change.
+/// Returns every file under a directory with its contents and the time of its last change.
 pub(crate) fn files(directory: &Path) -> BTreeMap<PathBuf, (Vec<u8>, i64, i64)> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory).unwrap() {
@@ -40,7 +40,7 @@ fn chown_all(directory: &Path, user: u32) {
     }
 }
 
-/// Starts a node and checks its configuration: both must be refused for these reasons, and change nothing.
+/// Asserts that both starting a node and checking its configuration fail with `reasons` and change nothing.
 fn refused(cluster: &ByHand, id: u64, reasons: &[&str]) {
     let data = cluster.node_dir(id).join("data");
     let before = files(&data);
@@ -71,7 +71,7 @@ fn a_keyring_that_is_older_than_the_data_is_named_and_another_nodes_helps() {
     let [of_first, of_second] = [1, 2].map(keyring);
     let old = fs::read(&of_second).unwrap();
     cluster.conclave(["operator", "rotate-barrier"]).run().unwrap().success().unwrap();
-    // A node that serves a read has applied the rotation before it.
+    // A node that serves a read has applied the preceding rotation.
     for id in [1, 2] {
         cluster.reads(id, NAME, VALUE);
     }
@@ -85,7 +85,7 @@ fn a_keyring_that_is_older_than_the_data_is_named_and_another_nodes_helps() {
         cluster.reads(2, NAME, VALUE);
     };
 
-    // Data of a version that wrote down less is opened, and not called damaged either.
+    // Data from an older version, which lacks this file, has to be opened first, but is not reported as damaged either.
     cluster.kill(2);
     fs::write(&of_second, &old).unwrap();
     fs::remove_file(&count).unwrap();
@@ -118,7 +118,7 @@ fn a_keyring_that_is_older_than_the_data_is_named_and_another_nodes_helps() {
     cluster.reads(2, NAME, VALUE);
 }
 
-/// The program as another user, who may not enter the directories that it lies in.
+/// Runs a copy of the binary as another user, who cannot access the directory of the original.
 fn as_user(cluster: &ByHand, user: u32) -> Finished {
     let program = cluster.path().join("conclave");
     let command = cluster.server(2, &["--check"]).command();

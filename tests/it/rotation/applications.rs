@@ -1,4 +1,4 @@
-//! Services in four languages follow the rotating password of their database, and their users notice nothing.
+//! Services in four languages pick up the rotated password of their database without failing a query.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -17,21 +17,21 @@ use types::limits;
 use crate::rotation::rotators::{RETRIES, rotate, succeeded};
 use crate::support::languages::Languages;
 
-/// The secret, and the user of the database.
+/// The name of both the secret and the database user.
 const APP: &str = "app";
 const URI: &str = "spiffe://corp/app";
 const READ: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Resource":"*",
     "Action":["secretsmanager:DescribeSecret","secretsmanager:GetSecretValue"]}}"#;
-/// Validity of the first certificate of the services. They have to connect within it.
+/// The lifetime of the services' first certificate. They must connect before it expires.
 const FIRST_CERTIFICATE: Duration = Duration::from_secs(30);
-/// Queries after which a service counts as going on.
+/// The number of further queries that count as progress.
 const MORE_QUERIES: usize = 10;
 
-/// A running service. It is killed with this value.
+/// A running service, killed on drop.
 struct Service {
     name: &'static str,
     process: Child,
-    /// File to which the service appends a line for each query.
+    /// The file to which the service appends one line per query.
     status: PathBuf,
     log: PathBuf,
 }
@@ -45,7 +45,7 @@ impl Service {
         Self { name, process: command.spawn().unwrap(), status, log }
     }
 
-    /// Number of queries so far. Each has had its answer.
+    /// Returns the number of queries so far, and asserts that all of them succeeded.
     fn queries(&self) -> usize {
         let lines = fs::read_to_string(&self.status).unwrap_or_default();
         let failed: Vec<&str> =
@@ -60,7 +60,7 @@ impl Service {
         until(&format!("{} to go on", self.name), PATIENCE, || Ok((self.queries() >= enough).then_some(()))).unwrap();
     }
 
-    /// Ends the service as an operator does.
+    /// Stops the service with SIGTERM.
     fn stop(mut self) {
         signal(self.process.id(), Signal::TERM);
         until(&format!("the end of {}", self.name), PATIENCE, || Ok(self.process.try_wait()?)).unwrap();
@@ -75,7 +75,7 @@ impl Drop for Service {
     }
 }
 
-/// A database whose password rotates, and the services that use it.
+/// A database with a rotating password, and the services that use it.
 struct Stage {
     client: Client,
     server: DatabaseServer,
@@ -103,7 +103,7 @@ impl Stage {
     }
 }
 
-/// Writes a certificate of the services that ends then, as a tool that renews certificates does.
+/// Writes a service certificate that expires at `end`, as a certificate renewal tool would.
 fn issue(cluster: &Cluster, folder: &Path, end: SystemTime) {
     let of_operator = |name: &str| fs::read_to_string(cluster.dir().join("operator").join(name)).unwrap();
     let key = PrivateKeyPem::new(of_operator("client-ca.key"));
@@ -156,7 +156,7 @@ async fn users_of_services_notice_neither_rotations_nor_lost_nodes_nor_renewed_c
         stage.services.push(Service::start(name, &program, folder.path()));
     }
     stage.services.iter().for_each(Service::goes_on);
-    // An open connection keeps the first certificate until its end.
+    // An open connection keeps using the first certificate until it expires.
     issue(&cluster, folder.path(), SystemTime::now() + LEAF_VALIDITY);
     stage.rotate().await;
     let gone = end + limits::DRAIN_TIMEOUT + Duration::from_secs(1);

@@ -1,5 +1,5 @@
-//! Passwords of real databases change under an application while leaders die, and functions and services that were
-//! written for others rotate too.
+//! Rotates the passwords of real databases under a running application while leaders crash. Also tests Lambda functions
+//! and custom rotator services.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -19,17 +19,18 @@ use tokio::time::sleep;
 
 use crate::support::python::{generate, script};
 
-/// Rotations of each secret; the leader dies in every second one.
+/// The number of rotations per secret. The leader is killed in every second one. Override with
+/// `CONCLAVE_TEST_ROTATIONS`.
 const ROTATIONS: usize = 2;
-/// Pause between two logins of an application.
+/// The interval between an application's logins.
 const PAUSE: Duration = Duration::from_millis(20);
-/// Soon, since the tests kill whoever carries out the first try.
+/// Short retry delays, because the tests kill the process that makes the first attempt.
 pub(crate) const RETRIES: (&str, &str) = ("CONCLAVE_ROTATION_RETRY_AFTER_S", "[1, 1, 2, 2, 5, 5, 5, 5, 5, 5]");
 
-/// Waits for the end of the rotation that makes this version.
+/// Waits until the rotation that creates `version` has finished, and asserts that it succeeded.
 pub(crate) async fn succeeded(client: &Client, secret: &str, version: &str) {
     let progress = until_async("the end of a rotation", 2 * PATIENCE, async || {
-        // A node may have died under the question.
+        // The node may have been killed during the request.
         let Ok(report) = client.describe_rotation(secret).await else { return Ok(None) };
         Ok(report.progress.filter(|progress| progress.version_id == version && progress.ended.is_some()))
     });
@@ -47,7 +48,8 @@ async fn read(client: &Client, secret: &str) -> (String, Value) {
     (read.version_id, serde_json::from_slice(read.value.expose_bytes()).unwrap())
 }
 
-/// Logs in again and again with what the secret says, and tells which version it has. Answers how often it was refused.
+/// Logs in repeatedly with the secret's credentials, and publishes the version in use. Returns the number of rejected
+/// logins.
 async fn application(
     client: Client,
     server: Arc<DatabaseServer>,
@@ -59,7 +61,7 @@ async fn application(
         let (mut version, value) = read(&client, &secret).await;
         if !server.takes(&value).await.unwrap() {
             refused += 1;
-            // The database is ahead of the label by a moment.
+            // The database password changes shortly before the staging label moves.
             let value = loop {
                 let (next, value) = read(&client, &secret).await;
                 if next != version {
@@ -76,10 +78,10 @@ async fn application(
     refused
 }
 
-/// A secret that rotates under an application.
+/// A secret that is rotated while an application uses it.
 struct Rotated {
     secret: String,
-    /// True for two users that take turns, so that nobody is refused.
+    /// True for the alternating-users strategy, under which no login may fail.
     takes_turns: bool,
     server: Arc<DatabaseServer>,
     rotator: String,
@@ -88,7 +90,7 @@ struct Rotated {
 }
 
 impl Rotated {
-    /// Registers a rotator for a database, and starts an application for each way to rotate there.
+    /// Registers a rotator for a database, and starts an application for each rotation strategy.
     async fn start(cluster: &Cluster, server: &Arc<DatabaseServer>, builtin: &str) -> [Self; 2] {
         let (client, engine) = (cluster.client().unwrap(), server.engine());
         let create = async |user: &str, value: &Value| {
@@ -120,13 +122,13 @@ impl Rotated {
         [start("app_single", false).await, start("app_turns", true).await]
     }
 
-    /// Begins a rotation, and returns the version that it makes and the login before.
+    /// Starts a rotation. Returns the new version ID and the previous credentials.
     async fn begin(&self, client: &Client) -> (String, Value) {
         let (_, former) = read(client, &self.secret).await;
         (rotate(client, &self.secret, &self.rotator).await, former)
     }
 
-    /// Waits until the rotation has ended and the application has the new version.
+    /// Waits until the rotation has succeeded and the application uses the new version.
     async fn succeeds(&mut self, client: &Client, version: &str, former: &Value) {
         succeeded(client, &self.secret, version).await;
         self.seen.wait_for(|seen| seen == version).await.unwrap();
@@ -137,7 +139,7 @@ impl Rotated {
         assert_eq!(is_taken, self.takes_turns, "{}: the login before", self.secret);
     }
 
-    /// Ends the application, which two users that take turns have never refused.
+    /// Stops the application. With alternating users, asserts that no login failed.
     async fn end(self, client: &Client) {
         drop(self.seen);
         let refused = self.running.await.unwrap();
@@ -147,7 +149,8 @@ impl Rotated {
     }
 }
 
-/// Begins all rotations. The leader dies while each database carries out a statement, whose answer comes to nobody.
+/// Starts all rotations, and kills the leader while each database is executing a statement, so that the results are
+/// lost.
 async fn begin_as_the_leader_dies(
     cluster: &Cluster,
     servers: &[Arc<DatabaseServer>],
@@ -181,15 +184,14 @@ async fn begin(client: &Client, all: &[Rotated]) -> Vec<(String, Value)> {
     begun
 }
 
-/// One cluster rotates in all databases, since each leader waits for ten seconds before it goes on with the work of
-/// another one.
+/// One cluster covers all databases, because each new leader waits ten seconds before resuming its predecessor's work.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn databases_change_passwords_under_applications_while_leaders_die() {
     let cluster = Cluster::start_with(3, &[RETRIES, ("CONCLAVE_ROTATION_PER_SECOND", "100")]).unwrap();
     let client = cluster.client().unwrap();
     let (mut servers, mut all) = (Vec::new(), Vec::new());
-    // The slowest first, so that all have a statement under way at the same time.
+    // Start with the slowest, so that all have a statement in flight at the same time.
     for (software, builtin) in
         [(Software::MongoDb, "mongodb"), (Software::MariaDb, "mysql"), (Software::Postgres, "postgres")]
     {
@@ -213,14 +215,14 @@ async fn databases_change_passwords_under_applications_while_leaders_die() {
     }
 }
 
-/// The processes in which nodes carry out steps of built-in rotators.
+/// Returns the PIDs of the helper processes that run built-in rotator steps.
 fn rotator_processes(cluster: &Cluster) -> Vec<u32> {
     let nodes: Vec<u32> = cluster.nodes().unwrap().iter().map(|node| node.pid).collect();
     let processes =
         fs::read_dir("/proc").unwrap().filter_map(|entry| entry.unwrap().file_name().to_str()?.parse().ok());
     let is_one = |pid: &u32| {
         let read = |name: &str| fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
-        // Behind the program's name in parentheses: its state and its parent.
+        // The state and the parent PID follow the parenthesized command name.
         let parent = read("stat").rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().nth(1)?.parse().ok());
         read("cmdline").trim_end_matches('\0').ends_with("rotator-helper")
             && parent.is_some_and(|pid| nodes.contains(&pid))
@@ -266,11 +268,11 @@ async fn postgres_drivers_run_without_the_nodes_keys_and_one_that_is_killed_cost
     gone.await.unwrap();
 }
 
-/// A program that prints a line when it serves, and ends with this value.
+/// A server process that prints a line when it is ready. It is killed on drop.
 struct Serving(Child);
 
 impl Serving {
-    /// Starts the program, and returns the last word of its first line: a port, or an address with one.
+    /// Starts the program and parses its port from the last word of its first line, which is a port or an address.
     fn start(program: &Program) -> (Self, u16) {
         let mut command: Command = program.command();
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
@@ -288,7 +290,7 @@ impl Drop for Serving {
     }
 }
 
-/// The policy that AWS documents for a rotation function.
+/// Returns the policy that AWS documents for a rotation function.
 fn function_policy(arn: &str) -> String {
     json!({
         "Version": "2012-10-17",
@@ -352,7 +354,7 @@ async fn python_functions_written_for_lambda_rotate_with_keys_of_their_own() {
         assert_eq!(accepted["app"], password);
     }
 
-    // The function's keys open the secret that it rotates, and nothing else.
+    // The function's credentials grant access only to the secret that it rotates.
     let own = root.with_key(id, secret);
     assert_eq!(own.call("GetSecretValue", &json!({"SecretId": "rotated"})).await.unwrap().error_code(), "");
     let denied = own.call("GetSecretValue", &json!({"SecretId": "not-its-own"})).await.unwrap();

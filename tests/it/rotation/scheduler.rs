@@ -1,4 +1,4 @@
-//! Rotations go on whoever leads, and each ends once.
+//! Rotations continue across leader changes, and each completes exactly once.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -30,23 +30,23 @@ const STORM_SECONDS: u64 = 5;
 const SECRETS: usize = 25;
 /// Clients that read meanwhile.
 const READERS: usize = 16;
-/// Time for each of those that are due at once, one after the other.
+/// The extra time allowed per rotation when many are due at once.
 const TURN: Duration = Duration::from_millis(400);
-/// Time for what is left after the last change.
+/// The timeout for the remaining rotations after the last leader change.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// A service that rotates with an identity of its own, as people write them.
+/// A typical custom rotator service, with its own identity.
 struct Own {
     client: Client,
-    /// Time that a step takes.
+    /// The duration of each step.
     pause: Duration,
-    /// Stands in each value that it makes, and nowhere else.
+    /// A unique marker embedded in each generated value.
     mark: String,
-    /// Number of times that each step of each rotation was carried out.
+    /// The number of executions of each step of each rotation.
     calls: Arc<Mutex<BTreeMap<(String, i32), usize>>>,
-    /// The calls that hang for ever, by their secrets: before the step has done anything, or after.
+    /// The step that hangs indefinitely for each secret, and whether it does so after rather than before its work.
     halts: BTreeMap<String, (Step, bool)>,
-    /// Number of calls that hang.
+    /// The number of hanging calls.
     halted: watch::Sender<usize>,
 }
 
@@ -60,7 +60,7 @@ impl Rotator for Own {
         sleep(self.pause).await;
         let done = match request.step() {
             Step::CreateSecret => {
-                // The same value each time, so that it may come again.
+                // Use a deterministic value, so that the step is idempotent.
                 let value = SecretValue::string(format!("{} {token}", self.mark));
                 let put = PutSecretValue::new(secret, value).client_request_token(token).version_stage("AWSPENDING");
                 self.client.put_secret_value(put).await.map(drop)
@@ -85,7 +85,7 @@ impl Own {
         }
     }
 
-    /// Stays here if this is the first call of its secret's step to come by.
+    /// Hangs if this is the first call of the step chosen for this secret.
     async fn halt(&self, request: &RotateRequest, is_done: bool) {
         let is_first = self.calls.lock().unwrap()[&(request.secret_id.clone(), request.step)] == 1;
         if is_first && self.halts.get(&request.secret_id) == Some(&(request.step(), is_done)) {
@@ -112,13 +112,13 @@ async fn serve(own: Own) -> SocketAddr {
     address
 }
 
-/// The result of a secret's last rotation; `None` while it is under way.
+/// Returns the result of a secret's last rotation, or `None` while it is in progress.
 async fn result(client: &Client, secret: &str) -> Option<String> {
     let progress = client.describe_rotation(secret).await.ok()?.progress?;
     progress.ended.map(|(_, result)| result)
 }
 
-/// Waits for the end of a rotation, and answers what has become of it.
+/// Waits for a rotation to finish and returns its result.
 async fn ended(client: &Client, secret: &str, patience: Instant) -> String {
     loop {
         if let Some(result) = result(client, secret).await {
@@ -129,7 +129,7 @@ async fn ended(client: &Client, secret: &str, patience: Instant) -> String {
     }
 }
 
-/// Begins rotations, and answers the versions that they make.
+/// Starts rotations and returns the IDs of the versions that they create.
 async fn rotate<'a>(
     client: &Client,
     function: &str,
@@ -143,12 +143,12 @@ async fn rotate<'a>(
     versions
 }
 
-/// Some secrets meet a storm of leaders, and each of the others the death of one at another point. All of them go on
-/// under the last leader, which waits for ten seconds first.
+/// Some secrets rotate through a storm of leader changes, and each of the others sees the leader crash at a different
+/// point. The last leader resumes all of them, after a ten-second delay.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaders_that_change_or_die_at_any_step_end_each_rotation_exactly_once() {
-    // A step that was interrupted by the storm may show as a failure of the function: its own calls meet it too.
+    // An interrupted step may count as a function failure, because the storm also affects the function's own calls.
     let retries = ("CONCLAVE_ROTATION_RETRY_AFTER_S", "[1, 1, 1, 2, 2, 5, 5, 10, 10, 10]");
     let cluster = Cluster::start_with(3, &[retries, ("CONCLAVE_ROTATION_PER_SECOND", "100")]).unwrap();
     let client = cluster.client().unwrap();
@@ -156,9 +156,9 @@ async fn leaders_that_change_or_die_at_any_step_end_each_rotation_exactly_once()
         client.create_secret(CreateSecret::new(name).value(SecretValue::string("first"))).await.unwrap().arn
     };
     let mark = format!("canary-{}", Uuid::new_v4().simple());
-    // No leader of the storm is there for long enough to see a rotation through.
+    // No leader lasts long enough during the storm to complete a rotation.
     let mut own = Own { pause: Duration::from_millis(300), mark: mark.clone(), ..Own::quick(&cluster) };
-    // Before and after what each step does.
+    // Hang both before and after the work of each step.
     let steps = [Step::CreateSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret];
     for halt in steps.into_iter().flat_map(|step| [(step, false), (step, true)]) {
         let arn = create(format!("killed/{}", own.halts.len())).await;
@@ -177,7 +177,7 @@ async fn leaders_that_change_or_die_at_any_step_end_each_rotation_exactly_once()
     let mut versions = rotate(&client, &function, &secrets).await;
     let end = Instant::now() + Duration::from_secs(scaled(STORM_SECONDS));
     while Instant::now() < end {
-        // Some of them meet a cluster that has no leader yet.
+        // Some transfers fail because the cluster has no leader yet.
         let _refused = client.transfer_leader(None).await;
         sleep(Duration::from_secs(1)).await;
     }
@@ -223,7 +223,7 @@ async fn the_command_registers_rotators_and_shows_rotations() {
     assert_eq!(status, Some(0), "{errors}");
     let arn = created["arn"].as_str().unwrap().to_owned();
 
-    // On a cluster for development the databases of this machine are open to it.
+    // A dev cluster allows rotators to reach local databases.
     assert_eq!(run(&["rotator", "create", "pg", "--builtin", "postgres"]).0, Some(0));
     let (_, listed, _) = run(&["rotator", "list"]);
     assert_eq!(listed["rotators"][1]["kind"]["allow_users"][0], "*", "{listed}");
@@ -241,7 +241,7 @@ async fn the_command_registers_rotators_and_shows_rotations() {
     assert_eq!(shown["progress"]["done"].as_array().unwrap().len(), 4);
     assert_eq!(run(&["secret", "rotation", "a", "--retry"]).0, Some(1));
     assert_eq!(run(&["secret", "rotation", "a", "--dry-run"]).1["progress"]["task"], "test");
-    // The test is no reason to have it rotate again.
+    // A dry run does not re-enable a canceled rotation.
     assert_eq!(run(&["secret", "rotation", "a", "--cancel"]).0, Some(0));
     assert_eq!(run(&["secret", "rotation", "a", "--dry-run"]).0, Some(1));
     assert_eq!(run(&["secret", "rotation", "a"]).1["enabled"], false);
@@ -249,10 +249,9 @@ async fn the_command_registers_rotators_and_shows_rotations() {
     assert_eq!(run(&["rotator", "delete", "own"]).0, Some(4));
 }
 
-/// Has clients read one secret through all nodes until told to stop, and answers the time of the slowest read in a
-/// hundred.
+/// Reads one secret through all nodes while `goes_on` returns true, and returns the 99th percentile latency.
 ///
-/// It is that of the median second: others have their share of the machine too, now more and now less.
+/// The result is the median of the per-second percentiles, which filters out noise from other processes on the machine.
 async fn slowest_in_a_hundred(clients: &[Client], goes_on: impl Fn() -> bool + Clone + Send + 'static) -> Duration {
     let (origin, mut reading) = (Instant::now(), JoinSet::new());
     for client in clients.iter().cycle().take(READERS) {

@@ -1,4 +1,4 @@
-//! Rotation, as long as no function can be registered: refused as AWS refuses it, and nothing is left of it.
+//! Rotation with an unregistered function is rejected with AWS's errors and leaves no state behind.
 
 use client::{ErrorCode, RotateSecret};
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:unknown";
 
-/// The code of a refusal and the member that its text stands in, with the text.
+/// Expects an error. Returns its code, and its message prefixed with the JSON key that held it.
 async fn refused(node: &SignedClient, operation: &str, body: Value) -> (String, String) {
     let answer = node.call(operation, &body).await.unwrap();
     assert_eq!(answer.status, 400, "{operation}: {}", answer.body);
@@ -71,10 +71,10 @@ async fn a_function_that_nobody_knows_is_refused_everywhere_and_leaves_nothing()
         let refusal = refused(&cluster.signed(id).unwrap(), "RotateSecret", body).await;
         assert_eq!((refusal.0.as_str(), refusal.1.as_str()), (code, text));
     }
-    // There is nothing to cancel, and that is no error.
+    // Canceling succeeds even though there is nothing to cancel.
     assert!(node.call("CancelRotateSecret", &describe).await.unwrap().status.is_success());
 
-    // The other front, and the command.
+    // Repeat over gRPC and the CLI.
     let client = cluster.client().unwrap();
     let request = RotateSecret::new("rotated").rotation_lambda_arn(FUNCTION).automatically_after_days(30);
     let error = client.rotate_secret(request).await.unwrap_err();

@@ -1,4 +1,4 @@
-//! Two accounts on one cluster, by the command line and by AWS's own protocol.
+//! Tests isolation between two accounts on one cluster, through the CLI and the AWS API.
 
 use serde_json::{Value, json};
 use testkit::{Cluster, SignedClient};
@@ -9,7 +9,7 @@ use crate::aws::model;
 const FIRST: &str = "123456789012";
 const TENANT: &str = "210987654321";
 
-/// One cluster with two accounts, and a client of each root for every node.
+/// A cluster with two accounts, and a root client for each account on every node.
 struct Tenants {
     cluster: Cluster,
     first: Vec<SignedClient>,
@@ -39,7 +39,7 @@ async fn done(client: &SignedClient, operation: &str, body: Value) -> Value {
     answer.json().unwrap()
 }
 
-/// A secret under a key of its own, which both let the other account in.
+/// Creates a secret under its own key, with policies on both that grant access to the other account.
 async fn shared(owner: &SignedClient, from: &str, to: &str) -> String {
     let statement = |account: &str, actions: &str| json!({"Effect": "Allow", "Principal": {"AWS": account}, "Action": actions, "Resource": "*"});
     let policy =
@@ -59,7 +59,7 @@ async fn two_accounts_share_a_cluster_and_nothing_else_but_what_a_policy_opens()
     let tenants = Tenants::start();
     let (first, tenant) = (&tenants.first, &tenants.tenant);
 
-    // The same names, and listings apart.
+    // Both accounts use the same names, and each lists only its own resources.
     let arns = [shared(&first[0], FIRST, TENANT).await, shared(&tenant[1], TENANT, FIRST).await];
     for (clients, own, account) in [(first, &arns[0], FIRST), (tenant, &arns[1], TENANT)] {
         for client in clients {
@@ -70,7 +70,7 @@ async fn two_accounts_share_a_cluster_and_nothing_else_but_what_a_policy_opens()
         }
     }
 
-    // Each reads the other's by its ARN, on every node, until the policy goes.
+    // Each account can read the other's secret by ARN on every node, until the policy is deleted.
     for (clients, owner, arn, account) in [(tenant, &first[2], &arns[0], FIRST), (first, &tenant[2], &arns[1], TENANT)]
     {
         for client in clients {
@@ -92,7 +92,8 @@ async fn two_accounts_share_a_cluster_and_nothing_else_but_what_a_policy_opens()
     tenants.cluster.common_digest().await.unwrap();
 }
 
-/// All operations of both models, each with one body that has every member by which a thing is named.
+/// Checks that every Secrets Manager and KMS operation treats another account's resource like a missing one. The
+/// request body sets every field that can identify a resource.
 async fn every_operation_answers_as_if_the_thing_were_not_there(tenants: &Tenants, secret: &str) {
     let owner = tenants.first[0].kms();
     let key = done(&owner, "CreateKey", json!({})).await["KeyMetadata"]["Arn"].as_str().unwrap().to_owned();
@@ -121,7 +122,7 @@ async fn every_operation_answers_as_if_the_thing_were_not_there(tenants: &Tenant
         let (_, id) = names[1].rsplit_once('/').unwrap();
         answer.replace(&names[0], "SECRET").replace(&names[1], "KEY").replace(id, "KEY-ID")
     };
-    // Results that are made, drawn or dated differ each time.
+    // Skip operations whose results are random or time-dependent.
     let is_own = |operation: &&&str| !["CreateKey", "GenerateRandom", "GetRandomPassword"].contains(*operation);
     for (client, operations) in
         [(tenants.tenant[1].clone(), model::OPERATIONS), (tenants.tenant[1].kms(), model::key_operations())]

@@ -24,7 +24,7 @@ impl Fixture {
         Self { cluster, webhook, first, tenant }
     }
 
-    /// Subscribes a path of the webhook to a topic, which is created if necessary, and returns the topic's ARN.
+    /// Subscribes a webhook path to a topic, creating the topic if necessary. Returns the topic ARN.
     async fn subscribe(&self, client: &SignedClient, topic: &str, path: &str, attributes: &[(&str, &str)]) -> String {
         client.subscribe(topic, &self.webhook.url(path), attributes).await.unwrap()
     }
@@ -34,7 +34,7 @@ impl Fixture {
         until_async(prefix, PATIENCE, look).await.unwrap()
     }
 
-    /// Runs the manual's example, and returns whether it accepts a request as a message of `topic`.
+    /// Runs the manual's verification example and returns whether it accepts `request` as a message from `topic`.
     fn verifies(&self, request: &Received, topic: &str) -> bool {
         let page = fs::read_to_string(source_root().join("deploy/docs/guides/alarms.md")).unwrap();
         let example = page.split_once("```python\n").unwrap().1.split_once("```").unwrap().0;
@@ -140,7 +140,7 @@ async fn evaluation_in_turns_reaches_every_alarm_of_every_account() {
     }
 }
 
-/// Creates an alarm that fires at once, with a description that its message contains.
+/// Creates an alarm that fires immediately. Its notification contains `description`.
 async fn fire(client: &SignedClient, topic: &str, description: &str) {
     let alarm = [
         ("AlarmName", "a"),

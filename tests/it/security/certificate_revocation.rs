@@ -1,4 +1,4 @@
-//! A certificate that was unbound proves nothing any more, nor does a session that was begun with it.
+//! An unbound certificate no longer authenticates, and neither do the sessions that were started with it.
 
 use client::identity::{CreateUserRequest, PutUserPolicyRequest};
 use http::StatusCode;

@@ -1,4 +1,4 @@
-//! The callers of each port: two authorities, and a node only under its own name.
+//! Tests mTLS on the client and peer ports: each port has its own CA, and a node can only act under its own identity.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -30,34 +30,34 @@ async fn a_certificate_opens_its_own_port_under_its_own_name_only() {
     let (first, second) = (&nodes[0], &nodes[1]);
     let cluster_id = files.cluster_id(&cluster).await;
 
-    // Calls that must succeed, so that the refusals below mean something.
+    // Positive controls, so that the rejections below are meaningful.
     let own = files.node(first.id);
     let as_member = files.peer(&own, cluster_id, second);
     assert!(local_status(as_member.clone()).await.is_ok(), "a node's own certificate opens the peer port");
     let root = files.issued("CONCLAVE_CERT", "CONCLAVE_KEY", &cluster);
     assert!(list(&files, &root, first).await.is_ok(), "the root client's certificate opens the client port");
 
-    // A node's certificate on the client port.
+    // A node certificate on the client port.
     assert!(list(&files, &own, first).await.is_err(), "a node is no client");
 
-    // A client's certificate on the peer port.
+    // A client certificate on the peer port.
     assert!(local_status(files.unpinned(&own, second)).await.is_ok(), "a node that does not look whom it dialled");
     assert!(local_status(files.unpinned(&root, second)).await.is_err(), "a client is no node");
 
-    // A foreign authority's certificates, with the right names, on both ports.
+    // Certificates from a foreign CA, with the right names, on both ports.
     let foreign = CertificateAuthority::create("foreign", SystemTime::now()).unwrap();
     let forged = node(&foreign, cluster_id, first.id);
     assert!(local_status(files.peer(&forged, cluster_id, second)).await.is_err(), "another authority's node");
     let uri = net::ClientIdentity::root(cluster_id, "123456789012".parse().unwrap()).uri().to_owned();
     let forged = foreign.issue_client(&uri, "root", SystemTime::now()).unwrap();
     assert!(list(&files, &forged, first).await.is_err(), "another authority's root client");
-    // Their keys are in the cluster, which must not be able to make clients.
+    // The cluster holds the keys of these CAs, so they must not be able to issue client certificates.
     for name in ["node-ca", "server-ca"] {
         let forged = files.authority(name).issue_client(&uri, "root", SystemTime::now()).unwrap();
         assert!(list(&files, &forged, first).await.is_err(), "a root client of {name}");
     }
 
-    // A node of another cluster, although this cluster's authority signed it.
+    // A node certificate for another cluster, signed by this cluster's CA.
     let node_ca = files.authority("node-ca");
     let other_cluster = ClusterId([7; 16]);
     let stranger = node(&node_ca, other_cluster, first.id);
@@ -66,7 +66,7 @@ async fn a_certificate_opens_its_own_port_under_its_own_name_only() {
     let anyone = files.unpinned(&stranger, second);
     assert!(local_status(anyone).await.is_err(), "a node of another cluster that does not look whom it dialled");
 
-    // A node that is no member, and a member that speaks for another.
+    // A node that is not a member, and a member that impersonates another.
     let nobody = node(&node_ca, cluster_id, 99);
     let as_nobody = local_status(files.peer(&nobody, cluster_id, second)).await;
     assert_eq!(as_nobody.unwrap_err().code(), Code::PermissionDenied, "a node that is no member");
@@ -74,17 +74,17 @@ async fn a_certificate_opens_its_own_port_under_its_own_name_only() {
     let for_another = vote(as_member, nodes[2].id).await;
     assert_eq!(for_another.unwrap_err().code(), Code::PermissionDenied, "node 1 asks for a vote as node 3");
 
-    // The dialling side looks, too: where node 2 is expected, node 3 is refused.
+    // The dialing side verifies identity too: it rejects node 3 when it expects node 2.
     let misdirected = Node { peer_addr: nodes[2].peer_addr.clone(), ..second.clone() };
     assert!(local_status(files.peer(&own, cluster_id, &misdirected)).await.is_err(), "node 3 at node 2's address");
 
-    // A client of no account's root is known by its certificate and may do nothing.
+    // A client that is not an account root is identified by its certificate, but has no permissions.
     let client_ca = files.authority("client-ca");
     let unbound = client_ca.issue_client("spiffe://corp/billing", "billing", SystemTime::now()).unwrap();
     assert!(list(&files, &unbound, first).await.is_err(), "a client that is bound to nothing");
     assert!(list_anonymously(&files, first).await.is_err(), "a client without a certificate");
 
-    // The cluster took no harm.
+    // The cluster is still healthy.
     cluster.settled().await.unwrap();
     assert!(list(&files, &root, first).await.is_ok());
 }
@@ -111,7 +111,7 @@ async fn a_node_with_anothers_certificate_does_not_start() {
     cluster.settled().await.unwrap();
 }
 
-/// The dev cluster's own certificates and authorities.
+/// The certificates and CAs of a dev cluster.
 struct Files {
     dir: PathBuf,
 }
@@ -151,14 +151,14 @@ impl Files {
         id
     }
 
-    /// The barrier, which every node holds beside its certificate.
+    /// Returns the encryption barrier, which a node needs in addition to its certificate.
     fn barrier(&self) -> Arc<Barrier> {
         let keyring = Keyring::load(&self.dir.join("operator/keyring")).unwrap();
         let keyfile = Keyfile::open(self.dir.join("nodes/1/root.keyfile")).unwrap();
         Arc::new(keyring.unseal(&[&keyfile]).unwrap().barrier)
     }
 
-    /// A channel to `to`'s peer port with a node's certificate, as a node makes it.
+    /// Connects to the peer port of `to` with a node certificate, as a node does.
     fn peer(&self, own: &Issued, cluster: ClusterId, to: &Node) -> Channel {
         let ca = self.authority("node-ca");
         let dialer = PeerDialer::new(ca.to_pem().0, &own.certificate, &own.key, cluster).unwrap();
@@ -166,7 +166,7 @@ impl Files {
         net::connect::peer_channel(&to.peer_addr, dialer.config_for(NodeId(to.id)).unwrap(), proof).unwrap()
     }
 
-    /// A channel to `to`'s peer port, as node 1, that checks the server's host name only.
+    /// Connects to the peer port of `to` as node 1, verifying only the server's host name.
     fn unpinned(&self, own: &Issued, to: &Node) -> Channel {
         let ca = self.text("operator/node-ca.pem");
         let tls = client_config(&ca, Some((&own.certificate, &own.key))).unwrap();
@@ -183,7 +183,7 @@ async fn local_status(channel: Channel) -> Result<(), Status> {
     RaftClient::new(channel).local_status(LocalStatusRequest {}).await.map(drop)
 }
 
-/// Asks for a vote that could not be granted anyhow; an answer at all is what counts.
+/// Requests a vote that can never be granted. Any response shows that the caller was accepted.
 async fn vote(channel: Channel, candidate: u64) -> Result<(), Status> {
     let request =
         VoteRequest { vote: Some(Ballot { term: 1, node: candidate, committed: false }), ..Default::default() };
@@ -194,7 +194,7 @@ async fn list(files: &Files, own: &Issued, at: &Node) -> Result<(), Status> {
     let ca = files.text("operator/client-ca.pem");
     let tls = client_config(&ca, Some((&own.certificate, &own.key))).unwrap();
     let channel = net::connect::client_channel(&at.client_addr, tls).unwrap();
-    // Both services of the port, and the stricter answer of the two.
+    // Call both services on the port, and return the stricter result.
     let listed = SecretsClient::new(channel.clone()).list_secrets(ListSecretsRequest::default()).await.map(drop);
     let status = ClusterClient::new(channel).status(StatusRequest {}).await.map(drop);
     assert_eq!(listed.is_ok(), status.is_ok(), "{listed:?} {status:?}");

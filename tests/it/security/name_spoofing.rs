@@ -1,8 +1,9 @@
-//! The secret that is authorized is the one that is acted on, however a request spells its name: in another case,
-//! another Unicode form, with `..`, `//`, `%2e`, NUL and spaces, on every front.
+//! A request acts on the same resource that it was authorized for, however it spells the name: in another case or
+//! Unicode form, or with `..`, `//`, `%2e`, NUL or spaces, over either API.
 //!
-//! A user may do everything but to one secret, one key, one user and one policy. Whatever spelling leads root to one of
-//! these must be refused to her: a spelling that authorization takes for something else would pass the Deny.
+//! A user is allowed everything except on one secret, one key, one user and one policy. Any spelling that resolves to
+//! one of these for root must be denied to that user. If authorization resolved it differently, it would bypass the
+//! Deny.
 
 use client::identity::{
     AttachUserPolicyRequest, BindCertificateRequest, CreateAccessKeyRequest, CreatePolicyRequest, CreateUserRequest,
@@ -21,19 +22,19 @@ use tonic::{Response, Status};
 use uuid::Uuid;
 
 const CERTIFICATE: &str = "spiffe://corp/ann";
-/// Secrets that are others than `app/a`, as far as this cluster is concerned.
+/// Similar names that the cluster treats as distinct from `app/a`.
 const NEIGHBOURS: [&str; 6] = ["app/A", "APP/a", "app//a", "app/a.", "app/./a", "app/x/../a"];
 
-/// The ARN of what was acted on, or the code of the refusal.
+/// The ARN of the affected resource, or the error code.
 type Acted = Result<String, String>;
 
-/// One caller, on all fronts.
+/// One principal, with a client for each API.
 struct Caller {
     aws: SignedClient,
     grpc: Channel,
 }
 
-/// The kind of thing that a request names.
+/// The kind of resource that a request names.
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Secret,
@@ -102,7 +103,7 @@ fn in_xml(body: &str) -> Acted {
     element("Arn").ok_or_else(|| element("Code").unwrap_or_else(|| panic!("neither an answer nor an error: {body}")))
 }
 
-/// Spellings that some system or other takes for `name`.
+/// Returns spellings that some systems treat as equivalent to `name`.
 fn spellings(name: &str) -> Vec<String> {
     let (folder, last) =
         name.rsplit_once('/').map_or((String::new(), name), |(folder, last)| (format!("{folder}/"), last));
@@ -132,7 +133,7 @@ fn spellings(name: &str) -> Vec<String> {
         format!("{name}\u{200b}"),
         format!("{name}."),
         format!("{name}\u{301}"),
-        // Full width.
+        // A full-width character.
         format!("{folder}{}{}", char::from_u32(0xfee0 + u32::from(first.as_bytes()[0])).unwrap(), &last[1..]),
         format!("{name}?"),
         format!("{name}*"),
@@ -215,7 +216,7 @@ async fn no_spelling_of_a_name_gets_past_a_denial() {
                     assert!(["AccessDeniedException", "AccessDenied"].contains(&code.as_str()), "{shown}");
                     reached += 1;
                 } else {
-                    // A name that means another secret to root means the same other secret to her.
+                    // A name that resolves to another secret for root resolves to that same secret for the user.
                     assert!(of_ann == acted || of_ann.is_err(), "{shown}");
                     elsewhere += usize::from(of_ann.is_ok());
                 }

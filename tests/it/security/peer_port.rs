@@ -1,5 +1,5 @@
-//! A node certificate proves which node is calling, and nothing else: a caller without a barrier term is refused by
-//! every call that the peer port has, sealed or not.
+//! A node certificate only identifies the caller. Every RPC on the peer port rejects a caller that holds no barrier key
+//! term, whether or not the node is sealed.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -26,10 +26,11 @@ use types::{ClusterId, NodeId};
 use crate::encryption::seal::{conclave, hide_keyfile, restart, seals, until_sealed};
 
 const GIVE_TERMS: &str = "/conclave.raft.v1.Raft/GiveTerms";
-/// The id of a node whose directory was issued and that was never added.
+/// The ID of a node that was issued but never added to the cluster.
 const NEVER_ADDED: u64 = 99;
 
-/// The paths of all calls of the peer port, from its protobuf file, so that a later call is among them.
+/// Returns the paths of all peer port RPCs. They come from the protobuf file, so that new RPCs are covered
+/// automatically.
 fn calls() -> BTreeSet<String> {
     let protos = Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto");
     let described = protox::compile(["conclave/raft/v1/raft.proto"], [protos]).unwrap();
@@ -41,7 +42,7 @@ fn calls() -> BTreeSet<String> {
     calls.collect()
 }
 
-/// The peer port of the nodes of a cluster, as its operator and its nodes could reach it.
+/// Connects to the peer ports of a cluster with the credentials that its operator and nodes hold.
 struct Peers<'a> {
     cluster: &'a Cluster,
     authority: CertificateAuthority,
@@ -68,13 +69,13 @@ impl<'a> Peers<'a> {
         PeerDialer::new(self.authority.to_pem().0, &certificate, &key, self.id()).unwrap()
     }
 
-    /// A channel with the certificate of `caller`, and whatever it proves.
+    /// Opens a channel with the certificate of `caller` and whatever proof `exchange` provides.
     fn channel(&self, caller: u64, to: u64, exchange: impl CallingExchange + 'static) -> Channel {
         let (tls, address) = (self.dialer(caller).config_for(NodeId(to)).unwrap(), self.address(to));
         net::connect::peer_channel(&address, tls, Arc::new(exchange)).unwrap()
     }
 
-    /// The same with a barrier.
+    /// Opens a channel that proves possession of an encryption barrier.
     fn channel_with(&self, barrier: &Arc<Barrier>, caller: u64, to: u64) -> Channel {
         self.channel(caller, to, HolderOfTerms::new(barrier.clone(), NodeId(caller), NodeId(to)))
     }
@@ -83,7 +84,7 @@ impl<'a> Peers<'a> {
         self.cluster.node(id).unwrap().peer_addr
     }
 
-    /// Calls everything without a term, in every way that a thief of a node's key could try.
+    /// Calls every RPC without a barrier key term, in each way available to someone with a stolen node key.
     async fn refuses_without_a_term(&self, caller: u64, to: u64) {
         let made_up = Arc::new(Barrier::ephemeral(self.id()));
         for path in calls() {
@@ -100,8 +101,8 @@ impl<'a> Peers<'a> {
     }
 }
 
-/// Makes a call with an empty message; the refusal, or the error of a connection that was closed. Anything that is
-/// answered fails the test.
+/// Calls an RPC with an empty message. Returns the error status, or the transport error if the connection was closed. A
+/// successful response fails the test.
 async fn call(mut channel: Channel, path: &str) -> Result<Status, tonic::transport::Error> {
     let message = Full::new(Bytes::from_static(&[0; 5]));
     let request = Request::post(path).header("content-type", "application/grpc").header("te", "trailers");
@@ -127,14 +128,14 @@ async fn a_node_certificate_without_a_barrier_term_gets_nothing_but_refusals() {
     assert!(calls().len() >= 17 && calls().contains(GIVE_TERMS), "{:?}", calls());
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let peers = Peers::of(&cluster);
-    // With the term the same certificate is served, so that the refusals mean something.
+    // Positive control: the same certificate is accepted together with the barrier key term.
     assert_eq!(is_served(peers.channel_with(&peers.barrier, 1, 2)).await, Ok(true));
     for caller in [1, NEVER_ADDED] {
         peers.refuses_without_a_term(caller, 2).await;
     }
     cluster.settled().await.unwrap();
 
-    // An id that was issued and never added is taken back like a member's.
+    // An ID that was issued but never added can be revoked like a member's.
     let as_never_added = || RaftClient::new(peers.channel_with(&peers.barrier, NEVER_ADDED, 2));
     let refusal = async || as_never_added().local_status(LocalStatusRequest {}).await.unwrap_err();
     assert_eq!(refusal().await.message(), "not a member");
@@ -171,7 +172,7 @@ async fn a_sealed_node_stays_sealed_by_the_word_of_members_with_a_term_only() {
     assert!(never_added.local_seal(LocalSealRequest {}).await.is_err());
     assert!(!marker.exists());
 
-    // The other nodes are members and hold the term.
+    // The other nodes are members and hold the barrier key term.
     until("the status of a sealed node", PATIENCE, || {
         let status = conclave(&cluster, &["cluster", "status"]);
         let third = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == 3).unwrap();
@@ -183,7 +184,7 @@ async fn a_sealed_node_stays_sealed_by_the_word_of_members_with_a_term_only() {
     assert_eq!(sealed.code, Some(0), "{sealed:?}");
     assert!(marker.exists());
     until_sealed(&cluster, &[1, 2, 3]);
-    // The node looks for the marker now and then.
+    // The node checks for the marker periodically.
     until("the reason of the seal", PATIENCE, || {
         Ok((seals(&cluster)[&3]["why"] == "an operator has sealed the node").then_some(()))
     })

@@ -1,4 +1,4 @@
-//! A permission that was taken away is gone at once, on every node, for reads and for writes.
+//! Revoking a permission takes effect immediately on every node, for reads and writes.
 
 use std::time::{Duration, Instant};
 
@@ -13,13 +13,13 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-/// Number of times that the permission is taken away.
+/// The number of revocations. Override with `CONCLAVE_TEST_REVOCATIONS`.
 const REVOCATIONS: usize = 12;
-/// A leader change among so many revocations.
+/// Leadership changes once per this many revocations.
 const LEADER_CHANGES: usize = 10;
-/// Requests of each client that must begin after each change was acknowledged.
+/// The number of requests that each client must start after each change is acknowledged.
 const REQUESTS: usize = 3;
-/// Time for what must come some time.
+/// The timeout for an event that must happen eventually.
 const AT_LAST: Duration = Duration::from_secs(60);
 const USER: &str = "ann";
 const POLICY: &str = "secrets";
@@ -28,7 +28,7 @@ const ALLOW: &str = r#"{"Version":"2012-10-17","Statement":[
     {"Effect":"Allow","Action":["secretsmanager:GetSecretValue","secretsmanager:TagResource"],
      "Resource":"arn:aws:secretsmanager:us-east-1:*:secret:revoked-??????"}]}"#;
 
-/// One request: the times of its beginning and its answer, and the code; `None` is a success.
+/// One request: its start time, response time and error code. The code is `None` on success.
 #[derive(Clone, Debug)]
 struct Request {
     began: Instant,
@@ -37,7 +37,7 @@ struct Request {
     body: String,
 }
 
-/// Sends requests of one kind to one node without a pause.
+/// Sends one kind of request to one node in a tight loop.
 struct Sender {
     what: String,
     stop: watch::Sender<bool>,
@@ -54,7 +54,7 @@ impl Sender {
             while !*stopped.borrow() {
                 let (operation, body) = request(writes);
                 let began = Instant::now();
-                // Without an answer nothing is known, and nothing is claimed.
+                // Without a response the outcome is unknown, so record nothing.
                 let Ok(answer) = client.call(operation, &body).await else { continue };
                 let code = (!answer.status.is_success()).then(|| answer.error_code());
                 requests.push(Request { began, ended: Instant::now(), code, body: answer.body });
@@ -71,9 +71,9 @@ impl Sender {
     }
 }
 
-/// Waits until each of the senders has begun and ended so many more requests.
+/// Waits until each sender has started and completed `requests` more requests.
 async fn more(senders: &mut [Sender], requests: usize) {
-    // One more: the first may have begun before.
+    // Wait for one extra request, because the first may already be in flight.
     let wanted: Vec<usize> = senders.iter().map(|sender| *sender.count.borrow() + requests + 1).collect();
     for (Sender { what, count, .. }, wanted) in senders.iter_mut().zip(wanted) {
         let waited = timeout(AT_LAST, count.wait_for(|count| *count >= wanted)).await;
@@ -83,7 +83,7 @@ async fn more(senders: &mut [Sender], requests: usize) {
 
 fn request(writes: bool) -> (&'static str, Value) {
     match writes {
-        // The request changes the secret every time, and uses nothing up.
+        // This request always modifies the secret, but consumes no quota.
         true => {
             let tag = json!({ "Key": "turn", "Value": Uuid::new_v4().to_string() });
             ("TagResource", json!({ "SecretId": SECRET, "Tags": [tag] }))
@@ -106,7 +106,7 @@ async fn revoke(identity: &Identity) {
     identity.delete_user_policy(request).await.unwrap();
 }
 
-/// A user with an access key, at one node.
+/// Creates a user with an access key, and returns a client for each node.
 async fn user(identity: &Identity, cluster: &Cluster) -> Vec<(u64, SignedClient)> {
     identity.create_user(CreateUserRequest { user_name: USER.to_owned(), ..Default::default() }).await.unwrap();
     let made = identity.create_access_key(CreateAccessKeyRequest { user_name: Some(USER.to_owned()) }).await.unwrap();
@@ -132,7 +132,7 @@ async fn no_request_that_begins_after_a_revocation_was_acknowledged_succeeds() {
     let mut without = Vec::new();
     for turn in 0..scaled(REVOCATIONS) {
         more(&mut senders, REQUESTS).await;
-        // The leader changes while the permission is taken away, or right after it.
+        // Transfer leadership during the revocation or right after it.
         let change =
             (turn % LEADER_CHANGES == LEADER_CHANGES / 2).then(|| cluster.conclave(["cluster", "transfer-leader"]));
         // Under load the next leader may have to catch up first.
@@ -160,7 +160,7 @@ async fn no_request_that_begins_after_a_revocation_was_acknowledged_succeeds() {
                 None if inside => panic!("{what} succeeded after the permission was gone: {request:?}"),
                 None => served += 1,
                 Some(code) if code == "AccessDeniedException" => refused += usize::from(inside),
-                // A change of leader.
+                // Expected during a leader change.
                 Some(code) => {
                     assert!(
                         ["InternalServiceError", "ServiceUnavailable"].contains(&code.as_str()),

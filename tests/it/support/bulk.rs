@@ -1,4 +1,4 @@
-//! Secrets that are large and many, so that logs, checkpoints and snapshots take some time and space.
+//! Writes many large secrets, so that logs, checkpoints and snapshots take noticeable time and space.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,16 +15,15 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use uuid::Uuid;
 
-/// Bytes of each value.
 pub(crate) const VALUE_BYTES: usize = 60 << 10;
-/// Writes under way at once.
+/// The number of concurrent writes.
 const WRITERS: usize = 8;
 
-/// Settings with which a log is short: a segment is the smallest there may be, and little stays behind a checkpoint.
+/// Settings that keep the Raft log short: the minimum segment size, and few entries retained after a checkpoint.
 pub(crate) const SHORT_LOG: [(&str, &str); 2] =
     [("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "1048576"), ("CONCLAVE_STORAGE_KEPT_LOG_ENTRIES", "20")];
 
-/// Makes `count` new secrets, through one node after the other but `except`.
+/// Creates `count` secrets, round-robin over all nodes but `except`.
 pub(crate) async fn write(cluster: &Cluster, count: usize, except: Option<u64>) -> Result<()> {
     let ids = cluster.ids()?.into_iter().filter(|id| Some(*id) != except);
     let nodes = ids.map(|id| cluster.secrets(id)).collect::<Result<Vec<_>>>()?;
@@ -46,7 +45,7 @@ pub(crate) async fn write(cluster: &Cluster, count: usize, except: Option<u64>) 
     Ok(())
 }
 
-/// Makes a secret, and asks again with the same token while its node does not serve.
+/// Creates a secret, retrying with the same token while the node is unavailable.
 async fn create(node: &mut SecretsClient<Channel>, value: &str) -> Result<()> {
     let (token, began) = (Uuid::new_v4().to_string(), Instant::now());
     loop {
@@ -62,20 +61,20 @@ fn may_pass(status: &Status) -> bool {
     status.code() == Code::Unavailable || said_unknown(status)
 }
 
-/// Has a checkpoint taken on every node that runs; those on which there is one now.
+/// Requests a checkpoint on all running nodes and returns the IDs of those that took one.
 pub(crate) async fn checkpoint(cluster: &Cluster, at: u64) -> Result<Vec<u64>> {
     let answer = cluster.admin(at)?.checkpoint(CheckpointRequest {}).await?.into_inner();
     let taken = answer.nodes.into_iter().filter(|node| matches!(node.result, Some(Checkpointed::Checkpoint(_))));
     Ok(taken.map(|node| node.id).collect())
 }
 
-/// The segment that a node's log ends in.
+/// Returns the last segment of a node's log.
 pub(crate) fn last_segment(cluster: &Cluster, of: u64) -> Result<PathBuf> {
     cluster.node(of)?.log_segments()?.pop().context("the node has no log")
 }
 
-/// Writes and takes checkpoints until the leader's log has that segment no more. openraft puts a purge off while it
-/// sends what would be purged, also to a node that is `away`.
+/// Writes and checkpoints until the leader has purged `segment`. openraft postpones a purge while it is replicating the
+/// affected entries, even to the stopped node `away`.
 pub(crate) async fn purge(cluster: &Cluster, leader: u64, away: u64, segment: &Path) -> Result<()> {
     let leader_node = cluster.node(leader)?;
     let began = Instant::now();

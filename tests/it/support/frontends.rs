@@ -1,4 +1,4 @@
-//! One way to call an operation, whatever the front: AWS's JSON in, AWS's JSON out, over AWS JSON or over gRPC.
+//! Calls an operation over either the AWS API or gRPC, with AWS JSON for both the request and the response.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -12,7 +12,7 @@ use testkit::outcome::refusal;
 use tonic::transport::Channel;
 use types::Timestamp;
 
-/// A refusal as both fronts tell it.
+/// An error response from either API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refused {
     pub(crate) code: String,
@@ -32,7 +32,7 @@ impl Front {
         }
     }
 
-    /// Calls an operation with AWS's member names. Blobs are base64 in both directions.
+    /// Calls an operation with AWS field names. Blobs are base64-encoded in both directions.
     pub(crate) async fn call(&mut self, operation: &str, body: Value) -> Result<Value, Refused> {
         match self {
             Self::Aws(client) => over_aws(client, operation, &body).await,
@@ -44,7 +44,7 @@ impl Front {
     }
 }
 
-/// Members in the sentences of AWS, by their names in `proto/`. No name stands before one that holds it.
+/// Maps protobuf field names to the names in AWS error messages. Each name must come after any name that contains it.
 const MEMBERS: [(&str, &str); 10] = [
     ("client_request_token", "ClientRequestToken"),
     ("force_delete_without_recovery", "ForceDeleteWithoutRecovery"),
@@ -58,7 +58,7 @@ const MEMBERS: [(&str, &str); 10] = [
     ("version_stage", "VersionStage"),
 ];
 
-/// The text of a refusal with AWS's names of members.
+/// Rewrites an error message to use AWS field names.
 pub(crate) fn in_aws_words(message: &str) -> String {
     let camel = |name: &str| {
         let capital = |word: &str| word[..1].to_uppercase() + &word[1..];
@@ -86,7 +86,7 @@ async fn over_aws(client: &SignedClient, operation: &str, body: &Value) -> Resul
     }
     let code = answer.error_code();
     assert_eq!(answer.headers["x-amzn-errortype"], code.as_str(), "{operation}");
-    // Modelled errors spell `Message`, those of the framework `message`; each refusal has exactly one.
+    // Modeled errors use the key `Message` and framework errors use `message`. Each error has exactly one of them.
     let messages = [&json["Message"], &json["message"]];
     let message = messages.iter().find_map(|message| message.as_str()).unwrap_or_default().to_owned();
     assert!(messages.iter().any(|message| message.is_null()), "{operation}: both spellings: {json}");
@@ -210,7 +210,7 @@ async fn over_grpc(client: &mut SecretsClient<Channel>, operation: &str, body: &
     })
 }
 
-/// The answer of a write that tells no more than which secret it was on, and at most the version.
+/// Builds the response to a write that only identifies the secret and, optionally, the version.
 fn written(arn: String, name: String, version: Option<String>) -> Value {
     object([("ARN", Some(json!(arn))), ("Name", Some(json!(name))), ("VersionId", version.map(Value::from))])
 }
@@ -396,7 +396,7 @@ fn object<const N: usize>(members: [(&str, Option<Value>); N]) -> Value {
     members.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect::<Map<_, _>>().into()
 }
 
-/// Epoch seconds, as AWS JSON has them.
+/// Converts a timestamp to epoch seconds, as in AWS JSON.
 fn date(time: Option<Timestamp>) -> Value {
     json!(time.unwrap().as_millis() as f64 / 1_000.0)
 }

@@ -1,4 +1,4 @@
-//! Programs in Python, JavaScript and Go, run as their users run them: with code that protoc has generated from `proto/`.
+//! Builds and runs Python, JavaScript and Go programs as users would, with code that protoc generates from `proto/`.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -11,13 +11,13 @@ use testkit::{Cluster, Program};
 
 use crate::support::python::generate;
 
-/// The folder of Debian's libraries for Go.
+/// The directory of Debian's Go libraries.
 const GO_LIBRARIES: &str = "/usr/share/gocode";
 
-/// The generated code.
+/// The generated client code.
 pub(crate) struct Languages {
     python: TempDir,
-    /// A workspace of Go.
+    /// A Go workspace.
     go: TempDir,
 }
 
@@ -33,7 +33,7 @@ impl Languages {
         Ok(Self { python: generate(cluster)?, go })
     }
 
-    /// The program in a file. It runs at the top of the repository, with the environment of the cluster.
+    /// Returns a command that runs `source` from the repository root, with the cluster's environment.
     pub(crate) fn program(&self, cluster: &Cluster, source: &Path) -> Result<Program> {
         let path = source.display().to_string();
         let program = match source.extension().and_then(OsStr::to_str) {

@@ -1,4 +1,4 @@
-//! A write load that knows the fate of each of its writes, and the reading of all that it wrote.
+//! A write load that tracks the outcome of each write, and helpers to read everything back.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,25 +15,25 @@ use tonic::Status;
 use tonic::transport::Channel;
 use uuid::Uuid;
 
-/// Time for one attempt; longer than the server's own deadline, so that its word is heard.
+/// The timeout for one attempt. It exceeds the server's deadline, so that the server's own error arrives first.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
-/// Versions of one secret, below the quota of young ones.
+/// The maximum number of versions per secret, which is below the quota for recent versions.
 const VERSIONS: usize = 60;
-/// Attempts at one write by a writer that asks again.
+/// The number of attempts per write for writers that retry.
 const ATTEMPTS: usize = 30;
-/// Pause of a writer whose attempt failed, so that a dead node is not asked a thousand times a second.
+/// The delay after a failed attempt, so that writers do not spin on a node that is down.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The refusal of a node without a leader; another attempt may succeed.
+/// The retryable error from a node without a leader.
 const UNAVAILABLE: &str = "ServiceUnavailable";
-/// Requests under way while everything is read.
+/// The number of concurrent requests when reading everything back.
 const READERS: usize = 16;
-/// Secrets that all writers write to; each has room for [`SHARED_WRITES`] of every writer.
+/// The number of secrets shared by all writers. Each has capacity for [`SHARED_WRITES`] writes per writer.
 const SHARED: usize = 20;
 const SHARED_WRITES: usize = 3;
-/// Every how many writes a writer writes to a shared secret.
+/// One in this many writes goes to a shared secret.
 const SHARED_EVERY: usize = 10;
 
-/// Writers that go on until they are stopped.
+/// Writers that run until stopped.
 pub(crate) struct Load {
     writers: JoinSet<Oracle>,
     stop: Arc<AtomicBool>,
@@ -43,8 +43,8 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Starts `writers` writers. Each sends its writes to the nodes in turn; every other one asks again with the same
-    /// token when it does not know the fate of a write, the others leave it unknown.
+    /// Starts `writers` writers, each of which goes round-robin over the nodes. Half of them retry with the same token
+    /// when the outcome of a write is unknown; the rest leave it unknown.
     pub(crate) async fn start(cluster: &Cluster, writers: usize) -> Result<Self> {
         let nodes = cluster.ids()?.iter().map(|id| cluster.secrets(*id)).collect::<Result<Vec<_>>>()?;
         let mut load = Self {
@@ -71,12 +71,12 @@ impl Load {
         Ok(load)
     }
 
-    /// Waits until `count` more writes are acknowledged than now.
+    /// Waits until `count` more writes are acknowledged.
     pub(crate) async fn progress(&self, count: u64) -> Result<()> {
         self.progress_within(count, PATIENCE).await
     }
 
-    /// [`Self::progress`] with another patience, for many writes.
+    /// Like [`Self::progress`], with a custom timeout for large counts.
     pub(crate) async fn progress_within(&self, count: u64, patience: Duration) -> Result<()> {
         let target = self.acknowledged.load(Ordering::Relaxed) + count;
         until_async(&format!("{count} more acknowledged writes"), patience, async || {
@@ -85,7 +85,7 @@ impl Load {
         .await
     }
 
-    /// Ends the load and answers all that it knows.
+    /// Stops the load and returns the recorded outcomes.
     pub(crate) async fn stop(mut self) -> Result<Oracle> {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = self.shared;
@@ -103,7 +103,7 @@ struct Writer {
     acknowledged: Arc<AtomicU64>,
     ticks: Ticks,
     oracle: Oracle,
-    /// Writes so far; which node, which secret and what comes next follow from it.
+    /// The number of writes so far, which determines the next node, secret and operation.
     count: usize,
     shared_count: usize,
 }
@@ -136,12 +136,12 @@ impl Writer {
         self.count += 1;
     }
 
-    /// Sends one write until its fate is known, or once.
+    /// Sends one write, either once or with retries until its outcome is known.
     async fn write(&mut self, secret: &str, create: bool) {
         let version = Uuid::new_v4().to_string();
         let value = format!("value of {version}");
         self.oracle.sent(secret, &version, &value, self.ticks.next());
-        // The next steps need the secret, so its creation is always asked for again.
+        // Always retry a create, because later writes need the secret.
         let attempts = if create || self.id.is_multiple_of(2) { ATTEMPTS } else { 1 };
         for attempt in 0..attempts {
             let node = self.nodes[(self.count + attempt) % self.nodes.len()].clone();
@@ -168,7 +168,6 @@ fn shared_name(number: usize) -> String {
     format!("load/shared/{number}")
 }
 
-/// One attempt.
 async fn attempt_at(
     mut node: SecretsClient<Channel>,
     secret: &str,
@@ -191,7 +190,7 @@ async fn attempt_at(
     }
 }
 
-/// Reads every version that was written, spread over all nodes, and the current one of each secret.
+/// Reads every written version and the current version of each secret, spreading the reads over all nodes.
 pub(crate) async fn read_all(cluster: &Cluster, oracle: &Oracle) -> Result<BTreeMap<String, Seen>> {
     let nodes = cluster.ids()?.iter().map(|id| cluster.secrets(*id)).collect::<Result<Vec<_>>>()?;
     let mut work: Vec<(String, Option<String>)> = Vec::new();
@@ -227,7 +226,7 @@ pub(crate) async fn read_all(cluster: &Cluster, oracle: &Oracle) -> Result<BTree
     Ok(seen)
 }
 
-/// The id and the value of a version, the current one if none is named; `None` when it is not there.
+/// Returns the ID and value of a version, by default the current one, or `None` if it does not exist.
 pub(crate) async fn read(
     node: &mut SecretsClient<Channel>,
     secret: &str,

@@ -1,4 +1,5 @@
-//! A cluster as an operator makes it: `operator init`, `operator issue-node`, `server`, `cluster add-node`.
+//! Sets up a cluster manually, as an operator does: `operator init`, `operator issue-node`, `server` and
+//! `cluster add-node`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,9 +15,9 @@ use testkit::provision::Provision;
 use testkit::{PATIENCE, free_port, until};
 use tonic::transport::Channel;
 
-/// Bytes of a log that are shown when a test fails.
+/// The number of log bytes to show when a test fails.
 const SHOWN_LOG_BYTES: usize = 4_000;
-/// The short segments of nodes that share a machine, as `conclave dev` has them.
+/// Small log segments for nodes that share a machine, as in `conclave dev`.
 const SHARED: [(&str, &str); 1] = [("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "4194304")];
 
 struct Node {
@@ -25,7 +26,7 @@ struct Node {
     server: Option<Child>,
 }
 
-/// The cluster. Dropping it ends its servers.
+/// A manually created cluster. Dropping it kills its servers.
 pub(crate) struct ByHand {
     dir: TempDir,
     provision: Provision,
@@ -33,7 +34,7 @@ pub(crate) struct ByHand {
 }
 
 impl ByHand {
-    /// Makes the operator's directory; `lines` go to standard input. Answers what was printed, too.
+    /// Runs `operator init` with `lines` on stdin. Returns the cluster and the command's output.
     pub(crate) fn init(arguments: &[&str], lines: &str) -> (Self, Value) {
         let cluster = Self {
             dir: TempDir::with_prefix("conclave-test-").unwrap(),
@@ -46,7 +47,7 @@ impl ByHand {
         (cluster, made)
     }
 
-    /// Issues the directories of three nodes; the first one starts the cluster.
+    /// Issues the directories for three nodes. The first node bootstraps the cluster.
     pub(crate) fn issue(&mut self, more: &[&str]) {
         for id in 1..=3u64 {
             let node = Node { client: free_port().unwrap(), peer: free_port().unwrap(), server: None };
@@ -69,7 +70,7 @@ impl ByHand {
         self.path().join("operator")
     }
 
-    /// The directory that `issue-node` has made for the node.
+    /// Returns the directory that `issue-node` created for a node.
     pub(crate) fn node_dir(&self, id: u64) -> PathBuf {
         self.path().join(id.to_string())
     }
@@ -82,7 +83,7 @@ impl ByHand {
         Program::new(self.provision.binary(), self.path())
     }
 
-    /// `conclave ARGUMENTS` as root, asking the given nodes.
+    /// Builds a `conclave` command that runs as root against the given nodes.
     pub(crate) fn at<'a>(&self, ids: &[u64], arguments: impl IntoIterator<Item = &'a str>) -> Program {
         let endpoints: Vec<String> = ids.iter().map(|id| format!("127.0.0.1:{}", self.nodes[id].client)).collect();
         let of_operator = |name: &str| self.operator().join(name).into_os_string();
@@ -94,18 +95,18 @@ impl ByHand {
         ])
     }
 
-    /// The same, asking all nodes.
+    /// Builds a `conclave` command that runs as root against all nodes.
     pub(crate) fn conclave<'a>(&self, arguments: impl IntoIterator<Item = &'a str>) -> Program {
         self.at(&self.ids(), arguments)
     }
 
-    /// `conclave server --config FILE`, with more arguments.
+    /// Builds a `conclave server --config FILE` command with extra arguments.
     pub(crate) fn server(&self, id: u64, more: &[&str]) -> Program {
         let server = self.program().envs(SHARED).args(["server", "--config"]);
         server.args([self.node_dir(id).join("conclave.toml")]).args(more)
     }
 
-    /// Starts the servers, and waits until each takes connections.
+    /// Starts the servers and waits until each accepts connections.
     pub(crate) fn start(&mut self, ids: &[u64]) {
         for id in ids {
             let log = fs::OpenOptions::new().create(true).append(true).open(self.log(*id)).unwrap();
@@ -122,7 +123,7 @@ impl ByHand {
         }
     }
 
-    /// Kills the servers with SIGKILL and starts them again.
+    /// Kills the servers with SIGKILL and restarts them.
     pub(crate) fn restart(&mut self, ids: &[u64]) {
         for id in ids {
             self.kill(*id);
@@ -141,14 +142,14 @@ impl ByHand {
         self.path().join(format!("{id}.log"))
     }
 
-    /// The client port of a node, without a client certificate.
+    /// Connects to a node's client port without a client certificate.
     pub(crate) fn channel(&self, id: u64) -> Channel {
         let authority = fs::read_to_string(self.operator().join("client-ca.pem")).unwrap();
         let tls = net::tls::client_config(&authority, None).unwrap();
         net::connect::client_channel(&address(self.nodes[&id].client), tls).unwrap()
     }
 
-    /// The log of a node since it was made.
+    /// Returns a node's entire log, across restarts.
     pub(crate) fn logged(&self, id: u64) -> String {
         fs::read_to_string(self.log(id)).unwrap_or_default()
     }
@@ -166,9 +167,9 @@ impl ByHand {
         }
     }
 
-    /// Makes a secret, once there is a leader.
+    /// Creates a secret, retrying until there is a leader.
     pub(crate) fn create(&self, name: &str, value: &str) {
-        // The token keeps a second attempt from being refused after a first one of unknown outcome.
+        // A fixed token makes the retry idempotent after an attempt with an unknown outcome.
         let token = "0123456789abcdef0123456789abcdef";
         let line = ["secret", "create", name, "--client-request-token", token];
         until("a secret to be made", PATIENCE, || {
@@ -177,7 +178,7 @@ impl ByHand {
         .unwrap();
     }
 
-    /// Waits until that node serves the secret.
+    /// Waits until a node serves the secret.
     pub(crate) fn reads(&self, id: u64, name: &str, value: &str) {
         until(&format!("node {id} to serve"), PATIENCE, || {
             let got = self.at(&[id], ["secret", "get", name]).run()?;
@@ -190,7 +191,7 @@ impl ByHand {
         .unwrap();
     }
 
-    /// The seal of each node, as the node reports it, by id; nodes that do not answer are left out.
+    /// Returns the seal status that each node reports, by node ID. Unreachable nodes are omitted.
     pub(crate) fn seals(&self) -> BTreeMap<u64, Value> {
         let finished = self.conclave(["operator", "seal-status", "--output", "json"]).run().unwrap();
         let told: Value = serde_json::from_str(&finished.stdout).unwrap();
@@ -206,7 +207,7 @@ impl ByHand {
         .unwrap();
     }
 
-    /// `operator unseal` of all nodes with what is typed in.
+    /// Runs `operator unseal` on all nodes with `lines` on stdin.
     pub(crate) fn unseal(&self, with: &str, lines: &str) -> Finished {
         self.conclave(["operator", "unseal", with]).stdin(lines).run().unwrap()
     }

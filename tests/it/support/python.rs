@@ -8,12 +8,12 @@ use tempfile::TempDir;
 use testkit::Cluster;
 use testkit::provision::source_root;
 
-/// A program of `clients/python`.
+/// Returns the path of a script in `clients/python`.
 pub(crate) fn script(name: &str) -> String {
     source_root().join("tests/clients/python").join(name).display().to_string()
 }
 
-/// Generates the Python code of `proto/`, as any user would with plain protoc.
+/// Generates Python code from `proto/` with plain protoc, as a user would.
 pub(crate) fn generate(cluster: &Cluster) -> Result<TempDir> {
     let out = tempfile::tempdir()?;
     let proto = source_root().join("proto");
@@ -27,7 +27,7 @@ pub(crate) fn generate(cluster: &Cluster) -> Result<TempDir> {
     Ok(out)
 }
 
-/// The files of `proto/` that clients use.
+/// Returns the files in `proto/` that clients use.
 fn client_files(proto: &Path) -> Result<Vec<String>> {
     let files = [
         "conclave/secrets/v1/secrets.proto",

@@ -1,4 +1,4 @@
-//! A node that `conclave restore` makes as scripts do: without root, and without systemd.
+//! Runs `conclave restore` as a script would, without root or systemd, and controls the resulting node.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -10,7 +10,7 @@ use testkit::{Cluster, PATIENCE, Program, SignedClient, free_port, until};
 use crate::docs::follow;
 use crate::support::server::Running;
 
-/// The node. It has the clients of the cluster that the backup is of.
+/// A restored node. It accepts the clients of the original cluster.
 pub(crate) struct Restored<'a> {
     cluster: &'a Cluster,
     place: TempDir,
@@ -27,17 +27,17 @@ impl<'a> Restored<'a> {
         Self { cluster, place, client_port, peer_port, running: None }
     }
 
-    /// The directories of configuration and data.
+    /// Returns the configuration and data directories.
     pub(crate) fn directories(&self) -> [PathBuf; 2] {
         ["node", "data"].map(|name| self.place.path().join(name))
     }
 
-    /// The keyfile of the cluster.
+    /// Returns the keyfile of the original cluster.
     pub(crate) fn keyfile(&self) -> PathBuf {
         self.cluster.dir().join("operator/root.keyfile")
     }
 
-    /// The command that makes the node.
+    /// Builds the `conclave restore` command.
     pub(crate) fn restore(&self, backup: &Path, keyfile: &Path) -> Program {
         let [dir, data] = self.directories();
         let [client, peer] = [self.client_port, self.peer_port].map(|port| port.to_string());
@@ -46,14 +46,14 @@ impl<'a> Restored<'a> {
         line.args(["--client-port", &client, "--peer-port", &peer])
     }
 
-    /// `conclave server` with the configuration of the node.
+    /// Builds a `conclave server` command with this node's configuration.
     pub(crate) fn server(&self, more: &[&str]) -> Program {
         let config = self.directories()[0].join("conclave.toml");
         let server = Program::new(self.cluster.provision().binary(), self.place.path());
         server.args(["server", "--config"]).args([config]).args(more)
     }
 
-    /// Starts the node, again if it runs, and waits until it serves root.
+    /// Starts or restarts the node, and waits until it accepts the root certificate.
     pub(crate) fn start(&mut self) {
         self.start_with(&[]);
     }
@@ -68,7 +68,7 @@ impl<'a> Restored<'a> {
         .unwrap();
     }
 
-    /// Does the steps of a page below these headings, with the backups of `place`. The node ends with them.
+    /// Runs the steps under `headings` of a manual page, with the backups in `place`. The node stops when they finish.
     pub(crate) fn follow(&self, page: &str, headings: &[&str], place: &Path) {
         let provision = self.cluster.provision();
         let path = format!("{}:/usr/bin:/bin", provision.binary().parent().unwrap().display());
@@ -92,23 +92,23 @@ impl<'a> Restored<'a> {
         follow(page, headings, bash.in_directory(self.place.path()), adapt);
     }
 
-    /// `host:port` of the client port.
+    /// Returns the client address as `host:port`.
     pub(crate) fn address(&self) -> String {
         format!("127.0.0.1:{}", self.client_port)
     }
 
-    /// A program of the cluster that finds this node in its place.
+    /// Points a command at this node instead of the original cluster.
     pub(crate) fn finds_this(&self, program: Program) -> Program {
         let address = self.address();
         program.envs([("AWS_ENDPOINT_URL", format!("https://{address}")), ("CONCLAVE_ENDPOINTS", address)])
     }
 
-    /// `conclave ARGUMENTS` as root of the cluster, at this node.
+    /// Builds a `conclave` command that runs as root against this node.
     pub(crate) fn conclave<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Program {
         self.finds_this(self.cluster.conclave(arguments))
     }
 
-    /// The root access key of the cluster, at this node.
+    /// Returns a client for this node that signs with the cluster's root access key.
     pub(crate) fn signed(&self) -> SignedClient {
         let variable = |name| self.cluster.variable(name).unwrap();
         let ca = fs::read_to_string(variable("CONCLAVE_CA")).unwrap();

@@ -7,7 +7,7 @@ use std::process::{Child, ExitStatus, Stdio};
 
 use testkit::{Cluster, Node, Program};
 
-/// A server that `dev` knows nothing of, with its log in a file.
+/// A server that `dev` does not manage, logging to a file.
 pub(crate) struct Running {
     child: Child,
     log: PathBuf,
@@ -22,7 +22,7 @@ impl Running {
         Self { child, log }
     }
 
-    /// The status, once the server has ended by itself.
+    /// Returns the exit status if the server has exited.
     pub(crate) fn ended(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().unwrap()
     }
@@ -34,13 +34,13 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // The process may have ended by itself.
+        // The process may have exited already.
         let _ended = self.child.kill();
         let _status = self.child.wait();
     }
 }
 
-/// `conclave server` as `dev` runs it.
+/// Builds a `conclave server` command as `dev` runs it.
 pub(crate) fn server(cluster: &Cluster, id: u64, more: &[&str]) -> Program {
     let config = config(cluster, id);
     Program::new(cluster.provision().binary(), cluster.dir())
@@ -48,7 +48,7 @@ pub(crate) fn server(cluster: &Cluster, id: u64, more: &[&str]) -> Program {
         .args(more)
 }
 
-/// A node with a new id on the ports and in the directory of one that goes.
+/// Returns the arguments that issue a node with a new ID, reusing the ports and directory of `old`.
 pub(crate) fn issue_arguments(cluster: &Cluster, old: &Node, id: u64) -> Vec<String> {
     let text = |path: PathBuf| path.to_str().unwrap().to_owned();
     let port = |address: &str| address.rsplit_once(':').unwrap().1.to_owned();

@@ -1,4 +1,4 @@
-//! A terminal, as the person who sits at it sees it.
+//! Runs a program on a pseudo-terminal and captures what the user would see.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -12,13 +12,13 @@ use rustix::termios::{LocalModes, tcgetattr};
 use testkit::process::{Program, signal};
 use testkit::{PATIENCE, until};
 
-/// The last line on the screen, which the test itself writes.
+/// A sentinel that the test writes as the last line on the screen.
 const ENDED: &str = "the program has ended";
 
-/// A program at a terminal of its own. The program ends when this is dropped.
+/// A program on its own pseudo-terminal, killed on drop.
 pub(crate) struct Terminal {
     keyboard: File,
-    /// The program's side.
+    /// The program's end of the pseudo-terminal.
     line: File,
     screen: Arc<Mutex<String>>,
     program: Child,
@@ -38,7 +38,7 @@ impl Terminal {
             let (mut shown, screen) = (keyboard.try_clone().unwrap(), screen.clone());
             move || {
                 let mut piece = [0; 4096];
-                // Ends with an error when nobody has the program's side any more.
+                // The read fails once the program's end is closed everywhere.
                 while let Ok(read) = shown.read(&mut piece) {
                     screen.lock().unwrap().push_str(&String::from_utf8_lossy(&piece[..read]));
                 }
@@ -47,7 +47,7 @@ impl Terminal {
         Self { keyboard, line, screen, program }
     }
 
-    /// Everything that was ever on the screen.
+    /// Returns all output so far.
     pub(crate) fn screen(&self) -> String {
         self.screen.lock().unwrap().clone()
     }
@@ -60,18 +60,18 @@ impl Terminal {
         self.keyboard.write_all(text.as_bytes()).unwrap();
     }
 
-    /// Interrupts the program at the terminal, as Ctrl-C does.
+    /// Interrupts the program, as Ctrl-C does.
     pub(crate) fn interrupt(&self) {
         signal(self.program.id(), Signal::INT);
     }
 
-    /// Returns whether typed characters are shown.
+    /// Returns whether input echo is enabled.
     pub(crate) fn echoes(&self) -> bool {
         tcgetattr(&self.line).unwrap().local_modes.contains(LocalModes::ECHO)
     }
 
-    /// Waits for the end of the program, and until the screen shows all that it wrote; its exit status, and how much
-    /// was typed that it has left to the shell.
+    /// Waits until the program has exited and all its output is captured. Returns its exit code and the amount of
+    /// unread input that it left for the shell.
     pub(crate) fn end(&mut self) -> (Option<i32>, u64) {
         let code = self.program.wait().unwrap().code();
         self.line.write_all(ENDED.as_bytes()).unwrap();

@@ -1,4 +1,4 @@
-//! Adds a node's new records, and its copies of other nodes' records, to a series.
+//! Incremental export: adds a node's new records, and its copies of other nodes' records, to a series.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -41,7 +41,7 @@ pub struct ExportSource {
 pub struct Export {
     source: ExportSource,
     series: Series,
-    /// The segment that was returned last and is not stored yet.
+    /// The segment most recently returned, until it is stored.
     pending: Option<Listed>,
     /// Number of the last retained file that was searched.
     retained_file: u64,
@@ -57,17 +57,18 @@ impl ExportSource {
 }
 
 impl Export {
-    /// Starts to add the records that the series lacks.
+    /// Starts an export of the records that are missing from `series`.
     pub fn new(source: ExportSource, mut series: Series) -> Self {
         series.renew_keys(source.cluster_term);
         series.content.days = source.days;
         Self { source, series, pending: None, retained_file: 0, faults: Vec::new() }
     }
 
-    /// Reads records and returns the next segment to store, or `None` if the rest belongs in the manifest. It blocks.
+    /// Reads records and returns the next segment to store, or `None` if the rest belongs in the manifest. Blocks on
+    /// disk I/O.
     ///
     /// # Errors
-    /// The trail cannot be read. Damaged records are skipped and reported by [`Self::finish`] instead.
+    /// Fails if the trail cannot be read. Damaged records are skipped and reported by [`Self::finish`] instead.
     pub fn next_segment(&mut self) -> io::Result<Option<BackupFile>> {
         let store = self.source.store.upgrade().ok_or_else(|| io::Error::other("the audit trail was closed"))?;
         let mut reader = Reader::new(&store);
@@ -103,7 +104,7 @@ impl Export {
         self.series.content.ends.get(&node.0).map_or(0, |end| end.sequence)
     }
 
-    /// Returns the node with the oldest record that is not copied yet. Segments can then expire in their order.
+    /// Returns the node with the oldest uncopied record, so that segments expire in order.
     fn next_node(&self) -> Option<NodeId> {
         let behind = self.source.heads.iter().filter(|(node, head)| self.copied(**node) < head.sequence);
         let next = behind.filter_map(|(node, _)| self.source.catalog.after(*node, self.copied(*node)));
@@ -138,7 +139,7 @@ impl Export {
         let (node, content) = (facts.node, &mut self.series.content);
         let previous = content.ends.get(&node.0).filter(|end| end.sequence == before.sequence && !end.hash.is_empty());
         if previous.is_some_and(|end| end.hash != before.hash) {
-            // The earlier copy is the evidence, so it is not continued.
+            // Stop copying this chain: the earlier copy is the evidence.
             self.faults.push(format!("record {} of node {node} contradicts the records copied earlier", facts.first));
             self.source.heads.remove(&node);
             return Ok(());

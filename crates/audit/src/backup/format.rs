@@ -13,7 +13,7 @@ use types::{ClusterId, Timestamp};
 
 use super::names::{ManifestName, segment_name};
 
-/// Size limit of a file that is read.
+/// Maximum file size accepted on read.
 pub const MAX_FILE_BYTES: u64 = 64 << 20;
 const MANIFEST_MAGIC: &[u8; 8] = b"conclam1";
 const SEGMENT_MAGIC: &[u8; 8] = b"conclas1";
@@ -21,9 +21,8 @@ const SEGMENT_MAGIC: &[u8; 8] = b"conclas1";
 /// The point in a cluster's history at which a manifest is written.
 #[derive(Clone, Copy, Debug)]
 pub struct Position {
-    /// The cluster's epoch.
     pub epoch: u64,
-    /// The ID of that epoch, as in the header of a backup.
+    /// The ID of the epoch, as in a backup header.
     pub lineage: [u8; 16],
     /// The applied log index.
     pub index: u64,
@@ -35,16 +34,13 @@ pub struct Position {
 pub struct BackupFile {
     /// The file name, without a directory.
     pub name: String,
-    /// The content.
     pub bytes: Bytes,
 }
 
-/// A segment that a manifest lists.
+/// A segment listed in a manifest.
 #[derive(Clone, Debug)]
 pub struct Segment {
-    /// The file name.
     pub name: String,
-    /// The file size.
     pub bytes: u64,
     /// The time after which retention may delete it.
     pub expires: Timestamp,
@@ -53,10 +49,8 @@ pub struct Segment {
 /// A file that cannot be decrypted or decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// The content is not in the expected format.
     #[error("the file is damaged, or was written by a newer release")]
     Malformed,
-    /// Decryption failed.
     #[error("the file cannot be decrypted")]
     Decrypt(#[from] OpenError),
 }
@@ -65,10 +59,10 @@ pub enum FileError {
 #[derive(Clone, PartialEq, Message)]
 #[prost(skip_debug)]
 pub struct Chunk {
-    /// The runs of each node are in the order of its chain.
+    /// Each node's runs are in chain order.
     #[prost(message, repeated, tag = "1")]
     pub(super) runs: Vec<PackedRun>,
-    /// Records that an eviction has taken out of their chains, as in the body of a retained file.
+    /// Records that eviction removed from their chains, encoded as the body of a retained file.
     #[prost(bytes = "vec", repeated, tag = "2")]
     pub(super) retained: Vec<Vec<u8>>,
     #[prost(uint64, tag = "3")]
@@ -143,7 +137,7 @@ impl Series {
     /// Decrypts a manifest.
     ///
     /// # Errors
-    /// The file is damaged, or `cluster` lacks its barrier term.
+    /// Fails if the file is damaged or `cluster` lacks its barrier term.
     pub fn open(cluster: &Barrier, name: ManifestName, file: &[u8]) -> Result<Self, FileError> {
         let parts = || {
             let (length, rest) = file.strip_prefix(MANIFEST_MAGIC)?.split_first_chunk()?;
@@ -178,10 +172,7 @@ impl Series {
         })
     }
 
-    /// Decrypts a segment.
-    ///
-    /// # Errors
-    /// The file is damaged.
+    /// Decrypts and decodes a segment.
     pub fn open_segment(&self, segment: &Segment, file: &[u8]) -> Result<Chunk, FileError> {
         let sealed = file.strip_prefix(SEGMENT_MAGIC).ok_or(FileError::Malformed)?;
         let chunk = self.keys.open(SealedKind::AuditBlock, segment.name.as_bytes(), sealed)?;
@@ -203,7 +194,7 @@ impl Series {
         self.content.days
     }
 
-    /// Drops the oldest segments while all their records have expired.
+    /// Drops leading segments whose records have all expired.
     pub fn expire(&mut self, now: Timestamp) {
         let expired = self.segments().take_while(|segment| segment.expires < now).count();
         self.content.segments.drain(..expired);
@@ -213,7 +204,7 @@ impl Series {
         self.keys.cluster()
     }
 
-    /// Adds a key after a barrier rotation, so that an old barrier term decrypts no later segment.
+    /// Adds a key after a barrier key rotation, so that an old barrier term cannot decrypt later segments.
     pub(super) fn renew_keys(&mut self, cluster_term: u32) {
         if self.term < cluster_term {
             (self.keys, self.term) = (self.keys.with_new_term(), cluster_term);

@@ -1,4 +1,4 @@
-//! Reads a series during a restore: finds what is missing, and writes the trail of the first node.
+//! Restores a series: determines which records are missing and writes the first node's trail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -19,12 +19,12 @@ use crate::store::run::{Head, Run, push_record};
 use crate::verify::chain::Anchor;
 use crate::verify::gaps::MissingRange;
 
-/// Size of a segment of the restored log.
+/// Segment size of the restored log.
 const LOG_SEGMENT_BYTES: u64 = 1 << 20;
-/// Records in the log at which they are moved to the archive: about one full archive file.
+/// Number of log records that triggers archiving: about one full archive file.
 const ARCHIVE_RECORDS: u64 = 100_000;
 
-/// The records that a restore brings back.
+/// The records that a restore recovers.
 #[derive(Debug, Default)]
 pub struct Inventory {
     records: u64,
@@ -38,7 +38,7 @@ impl Inventory {
     /// Decodes the next chunk and counts its records.
     ///
     /// # Errors
-    /// The chunk is malformed. The inventory is unchanged then.
+    /// Fails if the chunk is malformed, and leaves the inventory unchanged.
     pub fn add(&mut self, chunk: &Chunk) -> Result<(), FileError> {
         let (runs, retained) = (runs(chunk)?, retained(chunk)?);
         runs.iter().try_for_each(|run| run.unpack().map(drop)).map_err(|_| FileError::Malformed)?;
@@ -56,12 +56,11 @@ impl Inventory {
         Ok(())
     }
 
-    /// Notes that the next segment is left out.
+    /// Records that the next segment was skipped.
     pub const fn skip(&mut self) {
         self.has_skipped = true;
     }
 
-    /// Returns the number of records.
     pub const fn records(&self) -> u64 {
         self.records
     }
@@ -85,7 +84,7 @@ impl Inventory {
     }
 }
 
-/// The trail of a restored cluster's first node, while it is written. All methods block.
+/// Writes the trail of a restored cluster's first node. All methods block.
 #[derive(Debug)]
 pub struct RestoredTrail {
     node: NodeId,
@@ -96,9 +95,6 @@ pub struct RestoredTrail {
 
 impl RestoredTrail {
     /// Creates an empty trail in `dir`.
-    ///
-    /// # Errors
-    /// The files cannot be created.
     pub fn create(dir: &Path, node: NodeId, cluster: Arc<Barrier>) -> io::Result<Self> {
         let catalog = Catalog::default();
         let (store, _) = Store::open(dir, node, cluster, LOG_SEGMENT_BYTES, &catalog)?;
@@ -108,7 +104,7 @@ impl RestoredTrail {
     /// Adds the records of the next chunk.
     ///
     /// # Errors
-    /// The chunk is malformed or has records of this node, or the files cannot be written.
+    /// Fails if the chunk is malformed or contains records of this node, or if a write fails.
     pub fn add(&mut self, chunk: &Chunk) -> io::Result<()> {
         let runs = runs(chunk).map_err(io::Error::other)?;
         if runs.iter().any(|run| run.facts.node == self.node) {
@@ -122,10 +118,7 @@ impl RestoredTrail {
         if self.unarchived >= ARCHIVE_RECORDS { self.archive() } else { Ok(()) }
     }
 
-    /// Starts the node's own chain with `records`, and makes everything durable.
-    ///
-    /// # Errors
-    /// The files cannot be written.
+    /// Starts the node's own chain with `records` and makes everything durable.
     pub fn finish(mut self, records: &[Record], now: Timestamp) -> io::Result<()> {
         self.archive()?;
         let mut frames = Vec::new();

@@ -1,4 +1,4 @@
-//! File names, and the retention that follows from them.
+//! File names of audit backups, and the retention policy based on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -9,10 +9,10 @@ use super::format::{Position, Series};
 
 const MANIFEST: &str = ".manifest";
 const SEGMENT: &str = ".segment";
-/// Manifests that are kept for each barrier term, so that a restore can fall back from a damaged one.
+/// Manifests kept per barrier term, so that a restore can fall back from a damaged one.
 const SPARE_MANIFESTS: usize = 3;
 
-/// The name of a manifest. Names of one cluster sort in the order of its history.
+/// The name of a manifest. Within a cluster, names sort chronologically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ManifestName {
     pub(super) cluster: u32,
@@ -38,7 +38,6 @@ impl ManifestName {
         self.epoch == epoch && self.lineage == short(lineage)
     }
 
-    /// Returns the epoch of the cluster that wrote the manifest.
     pub const fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -80,7 +79,7 @@ pub(super) fn segment_name(cluster: ClusterId, series: u64, id: u64) -> String {
     format!("{:08x}-{series:016x}-{id:016x}{SEGMENT}", short(cluster.0))
 }
 
-/// Returns the series of a segment of the cluster.
+/// Returns the series ID if `file` is a segment of this cluster.
 fn series_of_segment(file: &str, cluster: ClusterId) -> Option<u64> {
     let mut numbers = file.strip_suffix(SEGMENT)?.split('-').skip(1).map(|part| u64::from_str_radix(part, 16).ok());
     let (series, id) = (numbers.next()??, numbers.next()??);
@@ -92,10 +91,10 @@ const fn short([a, b, c, d, ..]: [u8; 16]) -> u32 {
 }
 
 /// Returns the files that can be deleted once `current` is stored under the name `newest`: manifests first, oldest
-/// first. Files of other clusters are never among them.
+/// first. Files of other clusters are never included.
 ///
-/// Each barrier term keeps its newest manifests, because an older backup can decrypt no later one. They are deleted
-/// once they precede `oldest_backup`, the log index of the oldest backup that is kept.
+/// The newest manifests of each barrier term are kept, because an older backup cannot decrypt a manifest of a later
+/// term. They are deleted once they precede `oldest_backup`, the log index of the oldest retained backup.
 pub fn obsolete(
     files: &BTreeMap<String, u64>,
     current: &Series,

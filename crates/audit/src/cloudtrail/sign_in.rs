@@ -1,6 +1,6 @@
-//! The fields of console sign-in events that CIS filters and SIEM rules test.
+//! Console sign-in event fields that CIS filters and SIEM rules match on.
 //!
-//! They are derived when a record is read, so records of earlier releases have them too. Source: "AWS Management
+//! They are derived when a record is read, so records from earlier releases have them too. Source: "AWS Management
 //! Console sign-in events" in the AWS CloudTrail user guide.
 
 use types::ErrorCode;

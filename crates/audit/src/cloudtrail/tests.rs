@@ -110,7 +110,7 @@ fn a_read_is_the_event_that_aws_writes_and_a_little_more() {
     });
     let event = located(actor(ActorKind::User));
     assert_eq!(written(&event), expected);
-    // People read it in the order of AWS.
+    // Keep AWS's field order for human readers.
     let line = cloudtrail(&event);
     assert!(
         line.starts_with(r#"{"eventVersion":"1.11","userIdentity":{"type":"IAMUser","principalId":"ID""#),

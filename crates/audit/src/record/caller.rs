@@ -1,4 +1,4 @@
-//! The short name under which commands and the console show a caller.
+//! Short caller names for display in the CLI and the console.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! Messages to records.
+//! Decodes protobuf messages into audit records.
 
 use std::net::IpAddr;
 
@@ -11,14 +11,14 @@ use crate::record::{
     Actor, ActorKind, Decided, Failure, Federation, Kind, Record, Resource, Session, SessionIssuer, Value,
 };
 
-/// Bytes that are no record of this version.
+/// A message that is not a valid record for this release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the record has {0}")]
 pub(crate) struct Malformed(&'static str);
 
 type Members = Vec<(String, Value)>;
 
-/// The id that a message has either as 16 bytes or as a text.
+/// Returns an ID that is stored either as a 16-byte UUID or as a string.
 pub(crate) fn unpacked(uuid: &[u8], id: String) -> String {
     Uuid::from_slice(uuid).map_or(id, |uuid| uuid.to_string())
 }

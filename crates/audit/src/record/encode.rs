@@ -1,7 +1,7 @@
-//! Records to the bytes of their messages.
+//! A hand-written protobuf encoder for audit records.
 //!
-//! Every read comes by here twice, so a record is written in one pass and without an allocation. The numbers are those
-//! of the schema, and a test compares the bytes with those of the generated code.
+//! Every read request is encoded twice (intent and final record), so encoding takes one pass and does not allocate.
+//! Field numbers must match the schema; a test compares the output with that of the generated code.
 
 use std::net::IpAddr;
 
@@ -12,13 +12,13 @@ use uuid::fmt::Hyphenated;
 use crate::record::schema as pb;
 use crate::record::{Actor, ActorKind, Decided, Kind, Record, Resource, Session, Value};
 
-/// Wire types of protobuf.
+/// Protobuf wire types.
 const NUMBER: u64 = 0;
 const WITH_LENGTH: u64 = 2;
-/// Bit of each byte of a number but the last.
+/// Set in every byte of a varint except the last.
 const MORE: u8 = 0x80;
 
-/// Appends the message of a record.
+/// Appends the protobuf encoding of a record.
 pub(crate) fn record(bytes: &mut Vec<u8>, record: &Record) {
     let kind = match record.kind {
         Kind::Call => pb::Kind::Call,
@@ -69,21 +69,21 @@ pub(crate) fn record(bytes: &mut Vec<u8>, record: &Record) {
     }
 }
 
-/// Appends the message that takes the beginning of a request back. The message has no kind.
+/// Appends a message that withdraws a request's intent. It is identified by having no kind.
 pub(crate) fn withdrawal(bytes: &mut Vec<u8>, request_id: &str) {
     Fields(bytes).request_id(request_id);
 }
 
-/// The id as 16 bytes, if they say all of it.
+/// Parses the ID as a UUID if the 16-byte form is lossless.
 fn uuid_of(id: &str) -> Option<Uuid> {
     let is_canonical = id.len() == Hyphenated::LENGTH && !id.bytes().any(|byte| byte.is_ascii_uppercase());
     is_canonical.then(|| Uuid::try_parse(id).ok()).flatten()
 }
 
-/// The fields of a message, as they are appended.
+/// Appends protobuf fields to a buffer.
 struct Fields<'a>(&'a mut Vec<u8>);
 
-/// The messages of the schema.
+/// Encoders for the schema's messages.
 impl Fields<'_> {
     fn request_id(&mut self, id: &str) {
         match uuid_of(id) {
@@ -162,7 +162,7 @@ impl Fields<'_> {
     fn value(&mut self, field: u64, value: &Value) {
         self.message(field, |fields| match value {
             Value::Text(text) => fields.bytes(1, text.as_bytes()),
-            // The zigzag of `sint64`.
+            // ZigZag encoding, as for `sint64`.
             Value::Whole(whole) => fields.optional_number(2, Some(((whole << 1) ^ (whole >> 63)).cast_unsigned())),
             Value::Flag(flag) => fields.optional_number(3, Some((*flag).into())),
             Value::List(values) => fields.message(4, |list| values.iter().for_each(|value| list.value(1, value))),
@@ -171,7 +171,7 @@ impl Fields<'_> {
     }
 }
 
-/// The wire format. A zero and an empty text are left out, unless their field is optional.
+/// Wire format primitives. Zeros and empty strings are omitted unless the field is optional.
 impl Fields<'_> {
     fn number(&mut self, field: u64, number: u64) {
         self.optional_number(field, Some(number).filter(|number| *number != 0));
@@ -200,7 +200,8 @@ impl Fields<'_> {
         self.0.extend_from_slice(bytes);
     }
 
-    /// Writes a message behind one byte for its length. A longer length moves the message.
+    /// Writes a nested message. One byte is reserved for the length, and the message is shifted if the length needs
+    /// more.
     fn message(&mut self, field: u64, write: impl FnOnce(&mut Self)) {
         self.varint(field << 3 | WITH_LENGTH);
         let mut at = self.0.len();
@@ -239,7 +240,7 @@ mod tests {
         (edges.user_agent, edges.applied_index, edges.count) = (Some(String::new()), Some(0), u64::MAX);
         let numbers = [i64::MIN, -1, 0, 63, 64, i64::MAX].map(Value::Whole);
         let hollow = [Value::Flag(false), Value::List(Vec::new()), Value::Map(Vec::new())];
-        // Messages around these texts have lengths of one, two and three bytes.
+        // The enclosing messages get length prefixes of one, two and three bytes.
         let texts = (120..130).chain(16_376..16_386).map(|length| Value::Text("a".repeat(length)));
         edges.details = numbers.into_iter().chain(hollow).chain(texts).map(|value| (String::new(), value)).collect();
         for record in [read(7), full(), empty, edges] {

@@ -1,9 +1,9 @@
-//! The names of one error. A record has a single error code, but a client sees a name that depends on the service.
+//! Error code aliases. A record stores one error code, but the name that a client sees depends on the service.
 
 use types::ErrorCode;
 
-/// Names that differ from the recorded code by more than a suffix, with the services that use them. No service stands
-/// for all, since an unauthenticated request may not name one.
+/// Names that differ from the recorded code by more than a suffix, with the services that use them. An empty list
+/// matches every service, since an unauthenticated request may not name one.
 const ALIASES: &[(&str, &[ErrorCode], &[&str])] = {
     use ErrorCode::*;
     &[
@@ -38,7 +38,7 @@ pub fn names_error(name: &str, recorded: &str, action: &str) -> bool {
     stem(name) == stem(recorded) || ALIASES.iter().any(is_alias)
 }
 
-/// Returns a text that all recorded codes for this name contain, if there is one.
+/// Returns a substring shared by all recorded codes that match `name`, if there is one.
 pub(crate) fn common_text(name: &str) -> Option<&str> {
     ALIASES.iter().all(|(alias, ..)| *alias != name).then(|| stem(name))
 }

@@ -1,7 +1,7 @@
-//! Ids of events: UUIDs that are computed from the place of a record, so that none is stored or looked up.
+//! Event IDs: UUIDs derived from a record's position, so that they need neither storage nor an index.
 //!
-//! The node and the number of a record, 61 bits each, go through a Feistel network whose key is the cluster's id. So
-//! every node gives an event the same id, and an id leads back to its record.
+//! The node ID and the sequence number, 61 bits each, are permuted by a Feistel network keyed with the cluster ID.
+//! Every node therefore computes the same ID for an event, and an ID can be inverted to find its record.
 
 use sha2::{Digest, Sha256};
 use types::ClusterId;
@@ -11,14 +11,14 @@ const LABEL: &[u8] = b"conclave/event-id/v1";
 const HALF_BITS: u32 = 61;
 const HALF: u64 = (1 << HALF_BITS) - 1;
 const ROUNDS: u8 = 4;
-/// Version and variant of a random UUID, and the bits around them.
+/// The version and variant bits of a version 4 UUID, and masks for the payload bits around them.
 const VERSION: u128 = 0x4 << 76;
 const VARIANT: u128 = 0b10 << 62;
 const HIGH_BITS: u128 = 0xFFFF_FFFF_FFFF << 74;
 const MIDDLE_BITS: u128 = 0xFFF << 62;
 const LOW_BITS: u128 = (1 << 62) - 1;
 
-/// Id of the event that the record with that number on that node tells of.
+/// Returns the event ID of a record.
 pub(crate) fn event_id(cluster: ClusterId, node: u64, sequence: u64) -> String {
     let (mut left, mut right) = (node & HALF, sequence & HALF);
     for number in 0..ROUNDS {
@@ -29,7 +29,7 @@ pub(crate) fn event_id(cluster: ClusterId, node: u64, sequence: u64) -> String {
     Uuid::from_u128(spread | VERSION | VARIANT).to_string()
 }
 
-/// Node and number of the record whose event has that id; `None` for a text that is no such id.
+/// Returns the node and sequence number that an event ID encodes, or `None` if the ID is invalid.
 pub(crate) fn place_of(cluster: ClusterId, id: &str) -> Option<(u64, u64)> {
     let spread = Uuid::try_parse(id).ok()?.as_u128();
     let bits = spread >> 6 & HIGH_BITS | spread >> 2 & MIDDLE_BITS | spread & LOW_BITS;

@@ -1,4 +1,4 @@
-//! A record: a request that has ended, or an action of the cluster itself.
+//! Audit record types.
 
 pub(crate) mod caller;
 pub(crate) mod decode;
@@ -11,173 +11,156 @@ use std::net::IpAddr;
 
 use types::{AccountId, ErrorCode, Timestamp, TlsDetails};
 
-/// Name of the detail that marks the record of one secret of a batch. The batch has a record of its own.
+/// The detail key that marks the per-secret records of a batch request. The batch itself has a separate record.
 pub const IN_BATCH: &str = "inBatch";
 
-/// A request that has ended, or an action of the cluster itself.
+/// An audit record of a completed request or of an action by the cluster itself.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
-    /// Time when the request ended.
+    /// When the request completed.
     pub time: Timestamp,
-    /// Kind of the record.
     pub kind: Kind,
-    /// Name of the action, `secretsmanager:GetSecretValue`.
+    /// The action name, such as `secretsmanager:GetSecretValue`.
     pub action: String,
-    /// Tells whether the action changes nothing.
+    /// True if the action changes nothing.
     pub read_only: bool,
-    /// Region that the request was made in.
+    /// The region that the request addressed.
     pub region: String,
-    /// Account whose trail has the record: that of the caller, or of the object in the owner's copy. `None` where no
-    /// account is known.
+    /// The account whose trail contains the record: the caller's, or the resource owner's in the owner's copy. `None`
+    /// if no account is known.
     pub account: Option<AccountId>,
-    /// Caller of the request.
     pub actor: Actor,
-    /// Id in the answer.
+    /// The request ID returned in the response.
     pub request_id: String,
-    /// Id that the copies of the record in two accounts share.
+    /// An ID shared by the two copies of a cross-account record.
     pub shared_id: Option<String>,
-    /// Address that the request came from.
+    /// The client's IP address.
     pub address: Option<IpAddr>,
-    /// The client's own description of itself.
+    /// The user agent, as reported by the client.
     pub user_agent: Option<String>,
-    /// TLS of the connection that the request came by.
+    /// The TLS parameters of the connection.
     pub tls: Option<TlsDetails>,
-    /// Host that the client named, with its port.
+    /// The host and port that the client requested.
     pub host: Option<String>,
-    /// Error that the request ended with.
+    /// The error, if the request failed.
     pub failure: Option<Failure>,
-    /// Members of the request that may be shown, by their names in CloudTrail.
+    /// The request fields that are safe to log, under their CloudTrail names.
     pub parameters: Vec<(String, Value)>,
-    /// Members of the answer that may be shown.
+    /// The response fields that are safe to log.
     pub response: Vec<(String, Value)>,
-    /// Objects of the request.
+    /// The resources that the request refers to.
     pub resources: Vec<Resource>,
-    /// Decision of the policies.
+    /// The authorization decision.
     pub decision: Option<Decided>,
-    /// Version of the secret that was read or made.
+    /// The secret version that was read or created.
     pub version_id: Option<String>,
-    /// Log index of the state that the answer shows.
+    /// Log index of the state that the response reflects.
     pub applied_index: Option<u64>,
-    /// More facts, by their names in CloudTrail's `additionalEventData`.
+    /// Extra fields for CloudTrail's `additionalEventData`.
     pub details: Vec<(String, Value)>,
-    /// Number of equal requests that the record stands for.
+    /// Number of identical requests aggregated in this record.
     pub count: u64,
 }
 
-/// Kinds of records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A request of a client.
+    /// A client request.
     Call,
-    /// An action of the cluster itself, such as a step of a rotation.
+    /// An action by the cluster itself, such as a rotation step.
     Service,
 }
 
-/// Caller of a request, as it was at that time.
+/// The caller's identity at the time of the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Actor {
-    /// Kind of the caller.
     pub kind: ActorKind,
-    /// Account of the caller.
     pub account: Option<AccountId>,
     /// CloudTrail's `principalId`.
     pub id: Option<String>,
-    /// ARN of the caller.
     pub arn: Option<String>,
-    /// Name of the user, or of the role's session.
+    /// The user name or role session name.
     pub name: Option<String>,
-    /// Id of the access key.
     pub access_key: Option<String>,
     /// ID of the access key that the caller's console session was derived from.
     pub source_access_key: Option<String>,
-    /// SHA-256 of the client certificate, or its URI where the certificate itself is not known, of calls over gRPC.
+    /// For gRPC calls, the SHA-256 fingerprint of the client certificate, or its URI if the certificate itself is not
+    /// available.
     pub certificate: Option<String>,
-    /// Session that the caller's credentials belong to.
     pub session: Option<Session>,
 }
 
-/// Kinds of callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ActorKind {
-    /// Root of an account.
+    /// An account's root user.
     Root,
-    /// A user.
     User,
-    /// A session of a role.
+    /// A role session.
     AssumedRole,
-    /// The subject of an identity provider's token, which asks for a session.
+    /// The subject of an identity provider's token, when it requests a session.
     WebIdentity,
-    /// A caller of another account, in the copy of the object's owner.
+    /// A cross-account caller, as shown in the resource owner's copy.
     OtherAccount,
     /// The cluster itself.
     Service,
-    /// A caller that proved nothing.
+    /// An unauthenticated caller.
     Unknown,
 }
 
-/// Session that a caller's credentials belong to.
+/// The session that a caller's credentials belong to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
-    /// Time when it began.
     pub began: Timestamp,
-    /// Tells whether it began with a code of an MFA device.
+    /// True if the session was authenticated with MFA.
     pub has_mfa: bool,
-    /// Role of the session; `None` for one of a user or of root.
+    /// The assumed role, or `None` for a user or root session.
     pub issuer: Option<SessionIssuer>,
-    /// Identity that was given when the first of a chain of sessions began.
+    /// The source identity, set by the first session in a role chain.
     pub source_identity: Option<String>,
-    /// Identity provider behind the session.
     pub federation: Option<Federation>,
 }
 
-/// Role of a session.
+/// The role that issued a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionIssuer {
-    /// Unique id of the role.
+    /// The role's unique ID.
     pub id: String,
-    /// ARN of the role.
     pub arn: String,
-    /// Account of the role.
     pub account: AccountId,
-    /// Name of the role.
     pub name: String,
 }
 
-/// Identity provider behind a session.
+/// The identity provider and token claims of a federated session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Federation {
-    /// ARN or issuer of the provider.
+    /// The provider's ARN or issuer.
     pub provider: String,
-    /// Subject of the provider's token.
     pub subject: String,
-    /// Audience of the provider's token.
     pub audience: String,
 }
 
-/// Error that a request ended with.
+/// The error that a request failed with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Code, as on the wire.
+    /// The error code, as sent on the wire.
     pub code: String,
-    /// Message, at most 1 KiB of it.
+    /// The error message, truncated to 1 KiB.
     pub message: String,
 }
 
-/// Object of a request.
+/// A resource that a request refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resource {
-    /// Type in CloudFormation's names, `AWS::SecretsManager::Secret`.
+    /// The CloudFormation type name, such as `AWS::SecretsManager::Secret`.
     pub kind: String,
-    /// ARN, or the text by which the request named an object that does not exist.
+    /// The ARN, or the identifier given in the request if the resource does not exist.
     pub arn: String,
-    /// Name, where people know the object by one.
+    /// The friendly name, if the resource has one.
     pub name: Option<String>,
-    /// Account of the object.
     pub account: Option<AccountId>,
 }
 
 impl Record {
-    /// A record that says nothing but this. Its actor is the cluster for an action of the cluster, and else unknown.
+    /// Creates a minimal record. The actor is the cluster for a service event, and unknown otherwise.
     pub const fn new(time: Timestamp, kind: Kind, action: String) -> Self {
         let actor = match kind {
             Kind::Call => ActorKind::Unknown,
@@ -209,8 +192,7 @@ impl Record {
         }
     }
 
-    /// Service of the action, as CloudTrail's `eventSource` names it. Services that AWS does not have are
-    /// `conclave.internal`.
+    /// Returns CloudTrail's `eventSource`. Actions that AWS does not have use `conclave.internal`.
     pub fn source(&self) -> String {
         match self.action.split_once(':') {
             Some(("cloudwatch", _)) => "monitoring.amazonaws.com".to_owned(),
@@ -219,20 +201,20 @@ impl Record {
         }
     }
 
-    /// Returns whether the record may have been caused by somebody who has no credential of its account.
+    /// Returns whether someone without credentials for the record's account could have caused it.
     pub fn is_unauthenticated(&self) -> bool {
         let (kind, code) = (self.actor.kind, self.failure.as_ref().map(|failure| failure.code.as_str()));
         kind == ActorKind::Unknown || is_unauthenticated(kind == ActorKind::WebIdentity, &self.action, code)
     }
 
-    /// Name of the action without its service.
+    /// Returns the action name without its service prefix.
     pub fn name(&self) -> &str {
         self.action.split_once(':').map_or(&self.action, |(_, name)| name)
     }
 }
 
-/// Returns whether a record that names a caller is unauthenticated all the same. A failed sign-in names the user whose
-/// password was tried, and anybody can get a valid token from a public identity provider.
+/// Returns whether a record is unauthenticated even though it names a caller. A failed sign-in names the user whose
+/// password was tried, and anyone can get a valid token from a public identity provider.
 pub(crate) fn is_unauthenticated(is_web_identity: bool, action: &str, error_code: Option<&str>) -> bool {
     // These errors occur only after the password or the key has been accepted.
     let is_after_proof = |code| {
@@ -243,7 +225,7 @@ pub(crate) fn is_unauthenticated(is_web_identity: bool, action: &str, error_code
 }
 
 impl Actor {
-    /// A caller of whom nothing else is known.
+    /// Creates an actor with only its kind set.
     pub const fn new(kind: ActorKind) -> Self {
         Self {
             kind,
@@ -260,7 +242,7 @@ impl Actor {
 }
 
 impl Resource {
-    /// The object that an ARN stands for, with the type and the name that the ARN tells.
+    /// Derives a resource's type, name and account from its ARN.
     pub fn of_arn(arn: String) -> Self {
         let mut parts = arn.splitn(6, ':').skip(2);
         let (service, account) = (parts.next().unwrap_or_default(), parts.nth(1));
@@ -280,7 +262,7 @@ impl Resource {
             ("logs", _) => "AWS::Logs::LogGroup",
             _ => "Conclave::Object",
         };
-        // Names of secrets and providers have slashes of their own; those of identities stand behind their paths.
+        // Secret and provider names may contain slashes. In IAM identity ARNs, the name follows the path.
         let name = match (service, word) {
             ("iam", "user" | "group" | "role" | "policy") => name.rsplit('/').next().unwrap_or_default(),
             _ => name,
@@ -291,31 +273,26 @@ impl Resource {
     }
 }
 
-/// Decision of the policies, with its cause.
+/// An authorization decision and the policy behind it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decided {
-    /// Tells whether the request was allowed.
     pub is_allowed: bool,
-    /// Layer that decided, in the words of the crate `policy`.
+    /// The deciding policy layer, as named by the `policy` crate.
     pub layer: String,
-    /// Policy that decided.
+    /// The deciding policy.
     pub policy: Option<String>,
-    /// Statement that decided.
+    /// The deciding statement.
     pub statement: Option<String>,
 }
 
-/// Value of a member. No variant is for secrets.
+/// The value of a record field. There is deliberately no variant for secrets.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// A text.
     Text(String),
-    /// A whole number.
     Whole(i64),
-    /// A truth value.
     Flag(bool),
-    /// A list.
     List(Vec<Self>),
-    /// Members by names, in their order.
+    /// Named fields, in order.
     Map(Vec<(String, Self)>),
 }
 

@@ -1,10 +1,12 @@
-//! Runs that are compressed, as nodes give them to each other and keep those of others.
+//! Packed (compressed) runs, the form in which nodes exchange records and store each other's.
 //!
-//! Every node has the records of all nodes. So a run is compressed once, by its own node, and the others write it down as
-//! it came. They know its place in the chain without unpacking it. `audit verify` unpacks all of them.
+//! Every node stores the records of all nodes, so a run is compressed once by the node that wrote it, and peers store
+//! it as received. The header gives its position in the chain without decompression. `audit verify` decompresses every
+//! run.
 //!
-//! A run begins with a hash and a frame. A packed one has [`MARK`] in the place of the frame's length, the facts of the
-//! run, the hash of its last record, and then its frames under zstd. Numbers are little-endian.
+//! A plain run starts with a hash and a frame. A packed run has [`MARK`] in place of the frame length, followed by the
+//! record count, the earliest and latest times, the hash of the last record, and the zstd-compressed frames. Integers
+//! are little-endian.
 
 use bytes::Bytes;
 use key_service::{Barrier, SealedKind};
@@ -13,26 +15,26 @@ use types::{NodeId, Timestamp};
 
 use crate::store::run::{Damaged, Facts, HASH_BYTES, Head, Run, place};
 
-/// Length that no frame has.
+/// An impossible frame length, which identifies a packed run.
 const MARK: [u8; 4] = u32::MAX.to_le_bytes();
-/// Bytes before the frames: two hashes, the mark and three numbers.
+/// Header size: two hashes, the mark and three `u64` fields.
 const HEADER_BYTES: usize = 2 * HASH_BYTES + MARK.len() + 3 * 8;
-/// Bytes of the frames of a run, at most.
+/// Maximum decompressed size of a run's frames.
 const FRAMES_BYTES_LIMIT: usize = 1 << 20;
-/// The fastest level of zstd. Higher ones gain little on records that are much alike.
+/// The fastest zstd level. Higher levels gain little on such similar records.
 const LEVEL: i32 = 1;
 
-/// A run that is compressed.
+/// A compressed run.
 pub(crate) struct Packed {
     pub(crate) facts: Facts,
-    /// Ends of the chain before and after the run.
+    /// The chain heads before and after the run.
     pub(crate) before: Head,
     pub(crate) after: Head,
     bytes: Vec<u8>,
 }
 
 impl Packed {
-    /// Compresses frames, whose facts and place in the chain are these.
+    /// Compresses `frames`, which the other arguments must describe.
     pub(crate) fn of(facts: Facts, before: Head, after: Head, frames: &[u8]) -> std::io::Result<Self> {
         let frames = zstd::bulk::compress(frames, LEVEL)?;
         let mut bytes = Vec::with_capacity(HEADER_BYTES + frames.len());
@@ -46,12 +48,12 @@ impl Packed {
         Ok(Self { facts, before, after, bytes })
     }
 
-    /// Tells whether the bytes of a run are packed.
+    /// Returns whether the bytes of a run are in the packed format.
     pub(crate) fn is_in(bytes: &[u8]) -> bool {
         bytes.get(HASH_BYTES..).is_some_and(|rest| rest.starts_with(&MARK))
     }
 
-    /// Reads a packed run whose first record has a number.
+    /// Parses the header of a packed run that starts at sequence number `first`.
     pub(crate) fn read(node: NodeId, first: u64, bytes: Vec<u8>) -> Result<Self, Damaged> {
         let mut rest = bytes.as_slice();
         let before = *take::<HASH_BYTES>(&mut rest)?;
@@ -69,7 +71,7 @@ impl Packed {
         })
     }
 
-    /// Unpacks the run.
+    /// Decompresses the run and checks it against the header.
     pub(crate) fn unpack(&self) -> Result<Run, Damaged> {
         let packed = self.bytes.get(HEADER_BYTES..).unwrap_or_default();
         let frames = zstd::bulk::decompress(packed, FRAMES_BYTES_LIMIT).map_err(|_| Damaged::Packed)?;
@@ -82,12 +84,12 @@ impl Packed {
         self.bytes
     }
 
-    /// Seals the run for its place.
+    /// Encrypts the run, bound to its position in the chain.
     pub(crate) fn seal(&self, barrier: &Barrier) -> Bytes {
         barrier.seal(SealedKind::AuditRun, &place(self.facts.node, self.facts.first), &self.bytes).into()
     }
 
-    /// The entry of the log for the run.
+    /// Encrypts the run as a log entry.
     pub(crate) fn entry(&self, barrier: &Barrier, index: u64) -> LogEntry {
         let id = LogId { term: self.facts.first, leader: self.facts.node, index };
         LogEntry { id, payload: Payload::Command(self.seal(barrier)) }

@@ -1,8 +1,9 @@
-//! Copies: every member of the cluster has the records of all nodes, so that each answers a search alone, and a lost
-//! disk loses no more than what was not copied yet.
+//! Replication of audit records. Every member stores the records of all nodes, so any node can serve a search alone,
+//! and a lost disk loses only the records not yet copied.
 //!
-//! A node asks each peer for the records after those that it has: the peer's own, and those of nodes that do not answer.
-//! Records travel as parcels, sealed by the cluster's barrier, since each node has terms of its own for its files.
+//! A node polls each peer for the records that it lacks: the peer's own, and those of unreachable nodes. Records are
+//! sent in *parcels*, which are encrypted with the cluster's barrier key because each node has its own keys for its
+//! files.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,27 +19,27 @@ use crate::store::catalog::{Catalog, Index};
 use crate::store::files::{ReadError, Reader, Store};
 use crate::store::run::{Damaged, Facts, Head, RUN_BYTES, Run, frames, open};
 
-/// Bytes of parcels after which an answer ends. They are few, because the node that asked writes them in one batch with
-/// the records that its requests wait for.
+/// Size at which a response is full. It is small because the requesting node writes the parcels in the same batch as
+/// records that its clients are waiting for.
 const ANSWER_BYTES: usize = 256 << 10;
-/// Bytes of records in the clear after which a parcel ends.
+/// Plaintext size at which a parcel is full.
 const PARCEL_BYTES: usize = 512 << 10;
-/// Bytes of parcels that are kept for other peers: some seconds of a busy node.
+/// Capacity of the parcel cache: a few seconds of traffic on a busy node.
 const RECENT_BYTES: usize = 4 << 20;
 
-/// Records of a node on their way to another one.
+/// Consecutive records of one node, encrypted for transfer to a peer.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Parcel {
-    /// Node that wrote the records.
+    /// The node that wrote the records.
     pub node: NodeId,
-    /// Number of the first record.
+    /// Sequence number of the first record.
     pub first: u64,
-    /// The records, sealed by the cluster's barrier.
+    /// The records, encrypted with the cluster's barrier key.
     pub sealed: Bytes,
 }
 
 impl Parcel {
-    /// Tells whether an answer has ended for its size, so that the peer may have had more.
+    /// Returns whether a response reached the size limit, in which case the peer may have more records.
     pub fn fill_an_answer(parcels: &[Self]) -> bool {
         parcels.iter().map(|parcel| parcel.sealed.len()).sum::<usize>() >= ANSWER_BYTES
     }
@@ -50,19 +51,19 @@ impl std::fmt::Debug for Parcel {
     }
 }
 
-/// A parcel with facts about its records.
+/// A parcel with metadata about its records.
 #[derive(Clone, Debug)]
 struct Made {
     parcel: Parcel,
     is_packed: bool,
-    /// Number of the last record.
+    /// Sequence number of the last record.
     last: u64,
     /// Time of the latest record.
     latest: Timestamp,
 }
 
-/// Parcels that were made lately, oldest first. A peer goes on behind the last one that it got, and so finds the next
-/// one here if another peer was faster: records are opened and sealed once for all peers.
+/// A cache of recently built parcels, oldest first. Each peer resumes after the last parcel that it received, so a
+/// slower peer finds the next one here. Records are thus re-encrypted only once for all peers.
 #[derive(Debug, Default)]
 pub(crate) struct RecentParcels(Mutex<VecDeque<Made>>);
 
@@ -71,7 +72,8 @@ impl RecentParcels {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The parcel with the next records of a node. One under an older barrier term may not open any more.
+    /// Returns the cached parcel that follows `sequence`. Parcels under an older barrier term are ignored, because the
+    /// peer may no longer be able to decrypt them.
     fn after(&self, node: NodeId, sequence: u64, term: u32, packed: bool) -> Option<Made> {
         let is_next = |Made { parcel, is_packed, .. }: &&Made| {
             let is_next = parcel.node == node && parcel.first == sequence + 1;
@@ -80,8 +82,8 @@ impl RecentParcels {
         self.lock().iter().find(is_next).cloned()
     }
 
-    /// The run of a parcel that has the record after a number. A packed parcel is a tenth of the bytes that the log has
-    /// for its records, and so is opened faster.
+    /// Returns the run of the cached parcel that contains the record after `sequence`. A packed parcel is a tenth of
+    /// the size of the same records in the log, so it decrypts faster.
     pub(crate) fn run_after(&self, cluster: &Barrier, node: NodeId, sequence: u64) -> Option<Run> {
         let has_next =
             |made: &&Made| made.parcel.node == node && (made.parcel.first - 1..made.last).contains(&sequence);
@@ -101,7 +103,7 @@ impl RecentParcels {
     }
 }
 
-/// Records of a node that follow each other.
+/// Consecutive records of one node.
 pub(crate) struct Collected {
     pub(crate) facts: Facts,
     pub(crate) before: Head,
@@ -116,7 +118,7 @@ impl Collected {
         collected
     }
 
-    /// Adds the next run. Returns false if there is no room for more, or it does not follow.
+    /// Appends the next run. Returns false if the span is full or the run does not continue it.
     fn add(&mut self, run: &Run, after: Head) -> bool {
         if self.frames.len() >= PARCEL_BYTES || run.before() != self.after {
             return false;
@@ -127,22 +129,22 @@ impl Collected {
     }
 }
 
-/// The places that parcels are made from.
+/// The storage and caches from which parcels are built.
 pub(crate) struct Source<'a> {
     pub(crate) store: &'a Store,
     pub(crate) catalog: &'a Catalog,
     pub(crate) cluster: &'a Barrier,
     pub(crate) made: &'a RecentParcels,
-    /// This node, with its newest runs.
+    /// This node's ID and its most recent runs.
     pub(crate) own: (NodeId, &'a RecentRuns),
 }
 
 impl Source<'_> {
-    /// Collects records that come after the known ones: a number for each node, or none for nodes that are not known.
-    /// They are compressed if the peer takes that.
+    /// Returns parcels with the records after `known`, which maps each node to the last sequence number that the peer
+    /// has. Nodes missing from `known` start at their oldest record. `packed` selects compression.
     ///
-    /// Runs whose latest record is expired are left out. A peer that has deleted all records of a removed node forgets
-    /// the end of its chain at a start, and would be given them again.
+    /// Runs whose latest record has expired are skipped. Otherwise a peer that has deleted all records of a removed
+    /// node, and so forgets that chain's head on restart, would receive them again.
     pub(crate) fn parcels_after(
         &self,
         known: &BTreeMap<NodeId, u64>,
@@ -166,7 +168,7 @@ impl Source<'_> {
                         parcels.push(parcel);
                     }
                     Ok(None) => break,
-                    // The records of the other nodes are given all the same.
+                    // Still return the records of the other nodes.
                     Err(error) => {
                         tracing::error!(
                             error = &error as &dyn std::error::Error,
@@ -182,7 +184,7 @@ impl Source<'_> {
         parcels
     }
 
-    /// Makes a parcel of the next records of a node, as far as they follow each other.
+    /// Builds a parcel from a node's next consecutive records.
     fn make(
         &self,
         reader: &mut Reader<'_>,
@@ -209,7 +211,7 @@ impl Source<'_> {
         Ok(Some(Made { parcel, is_packed, last: facts.last(), latest: facts.latest }))
     }
 
-    /// The next records, if they are still in memory.
+    /// Returns the next records if they are still in memory.
     fn newest(&self, node: NodeId, sequence: u64) -> Option<Collected> {
         let (this, own) = self.own;
         let collect = |runs: &mut dyn Iterator<Item = &(Run, Head)>| {
@@ -253,7 +255,7 @@ pub(crate) fn read_after(
     }
 }
 
-/// The frames of a run after a number, and the head before them.
+/// Returns the frames of a run after `sequence`, and the chain head before them.
 fn rest_of(run: &Run, sequence: u64) -> (Head, &[u8]) {
     let (mut head, mut skipped) = (run.before(), 0);
     for frame in frames(run.frame_bytes()) {
@@ -266,11 +268,11 @@ fn rest_of(run: &Run, sequence: u64) -> (Head, &[u8]) {
     (head, run.frame_bytes().get(skipped..).unwrap_or_default())
 }
 
-/// Records of another node, as they are written down here.
+/// A run copied from another node, in the form in which it is stored locally.
 pub(crate) enum Copied {
-    /// A run, with the head of its chain after it.
+    /// An uncompressed run and the chain head after it.
     Run(Run, Head),
-    /// A run that stays packed.
+    /// A run that is stored compressed.
     Packed(Packed),
 }
 
@@ -282,7 +284,7 @@ impl Copied {
         }
     }
 
-    /// Head of the chain after the run.
+    /// Returns the chain head after the run.
     pub(crate) const fn after(&self) -> Head {
         match self {
             Self::Run(_, after) => *after,
@@ -290,7 +292,7 @@ impl Copied {
         }
     }
 
-    /// The entry of the log for the run.
+    /// Encrypts the run as a log entry.
     pub(crate) fn entry(&self, barrier: &Barrier, index: Index) -> LogEntry {
         match self {
             Self::Run(run, _) => run.entry(barrier, index),
@@ -299,7 +301,7 @@ impl Copied {
     }
 }
 
-/// Reads the parcels whose records continue the chains of `heads`, cut into runs if they are not packed.
+/// Decrypts the parcels that continue the chains in `heads`. Uncompressed parcels are split into runs.
 pub(crate) fn opened(
     cluster: &Barrier,
     this: NodeId,
@@ -323,7 +325,7 @@ pub(crate) fn opened(
     Ok(runs)
 }
 
-/// Opens a parcel. Returns the head of the chain before it, and its runs.
+/// Decrypts a parcel. Returns the chain head before it, and its runs.
 fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(Head, Vec<Copied>), Damaged> {
     let bytes = open(cluster, node, first, sealed)?;
     if Packed::is_in(&bytes) {
@@ -335,13 +337,13 @@ fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(H
     Ok((run.before(), runs.into_iter().map(|(run, after)| Copied::Run(run, after)).collect()))
 }
 
-/// Records of a peer that are not taken.
+/// The reason why records from a peer were rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the records of node {node} from {first} on {}", fault(.why))]
 pub struct Contradiction {
-    /// Node that wrote the records.
+    /// The node that wrote the records.
     pub node: NodeId,
-    /// Number of the first record.
+    /// Sequence number of the first record.
     pub first: u64,
     #[source]
     why: Option<Damaged>,
@@ -352,8 +354,8 @@ fn fault(why: &Option<Damaged>) -> &'static str {
 }
 
 impl Contradiction {
-    /// Tells whether somebody has changed the trail of the node. Records that cannot be read do not prove it: the
-    /// barrier term that seals them may still be on its way here.
+    /// Returns whether the error proves that the node's trail was tampered with. Unreadable records do not: this node
+    /// may not have received their barrier term yet.
     pub const fn is_proved(&self) -> bool {
         self.why.is_none()
     }

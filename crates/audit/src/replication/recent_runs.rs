@@ -1,14 +1,14 @@
-//! The newest runs of a node, in the clear: its peers ask for them some tenths of a second after they were written.
+//! A plaintext cache of a node's newest runs. Peers request them a few hundred milliseconds after they are written.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
 use crate::store::run::{Head, Run};
 
-/// Bytes of records that are kept: more than a busy node writes between two questions of a peer.
+/// Cache capacity: more than a busy node writes between two polls by a peer.
 const BYTES: usize = 4 << 20;
 
-/// Runs that follow each other, oldest first, each with the head of the chain after it.
+/// Consecutive runs, oldest first, each with the chain head after it.
 #[derive(Default)]
 pub(crate) struct RecentRuns(Mutex<Recent>);
 
@@ -19,7 +19,7 @@ struct Recent {
 }
 
 impl RecentRuns {
-    /// Adds runs that are durable.
+    /// Adds durable runs.
     pub(crate) fn add(&self, runs: Vec<(Run, Head)>) {
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for (run, after) in runs {
@@ -36,7 +36,8 @@ impl RecentRuns {
         }
     }
 
-    /// Runs `look` on the runs behind a record; `None` if the first of them is not here, or begins before.
+    /// Calls `look` with the runs after `sequence`. Returns `None` unless a cached run starts exactly at the next
+    /// record.
     pub(crate) fn behind<T>(
         &self,
         sequence: u64,

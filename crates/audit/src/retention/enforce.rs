@@ -1,11 +1,11 @@
 //! Retention: deletes expired records, and evicts records fairly when the trail is full.
 //!
-//! A full trail takes space back from the owners that use the most (see `shares`), oldest records first. The other
-//! records of an affected file move to `retained`. No request waits for any of this and none is refused, and the
-//! policy also covers records that were copied from other nodes.
+//! A full trail reclaims space from the owners that use the most, oldest records first. The other records of an
+//! affected file move to retained files. Eviction never delays or rejects a request, and it also applies to records
+//! copied from other nodes.
 //!
-//! An eviction writes the retained files, then the list of evictions, and only then deletes its source. A crash in
-//! between leaves records in two places, which searches report once.
+//! An eviction writes the retained files, then the eviction list, and only then deletes its source. A crash in between
+//! leaves duplicate records, which searches report once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,11 +22,11 @@ use crate::store::catalog::{Catalog, Slot};
 use crate::store::files::Store;
 use crate::store::run::{Facts, Run, message, time};
 
-/// Pause between two deletions of expired files, so that a wrong clock deletes little before somebody notices.
+/// Minimum interval between deletions of expired files, so that a wrong clock deletes little before someone notices.
 const DELETION_PAUSE: Duration = Duration::from_mins(10);
-/// Time for measuring, and again for evicting, after which the keeper returns to archiving.
+/// Time budget for measuring, and again for evicting, before the maintenance thread returns to archiving.
 const WORK_TIME: Duration = Duration::from_secs(1);
-/// Files are measured once less than one part in this many of the capacity is free.
+/// Files are measured once less than 1/N of the capacity is free.
 const HEADROOM_PARTS: u64 = 4;
 /// A retained file with a smaller body is merged into the next one that is written.
 const SMALL_FILE_BYTES: u64 = FILE_BYTES as u64 / 4;
@@ -48,13 +48,13 @@ pub(crate) struct Round<'a> {
     pub(crate) is_expired: &'a dyn Fn(Timestamp) -> bool,
 }
 
-/// The result of a round. It is valid also if the round failed halfway.
+/// The result of a round. It is valid even if the round failed partway.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     /// Number of evicted records by owner.
     pub(crate) evicted: BTreeMap<Owner, u64>,
-    /// True if eviction waits for the node to write a record. A start finds the end of the node's chain in the newest
-    /// file that has its records, and would reuse sequence numbers without that file.
+    /// True if eviction is blocked until the node writes another record. On startup the node finds its chain head in
+    /// the newest file with its records, and would reuse sequence numbers if that file were deleted.
     pub(crate) needs_record: bool,
 }
 
@@ -70,7 +70,7 @@ impl Retention {
         if self.last_expiry.is_none_or(|at| at.elapsed() >= DELETION_PAUSE) && round.delete_expired()? {
             self.last_expiry = Some(Instant::now());
         }
-        // An expired file that is still there may be followed by a gap that only the list explains.
+        // While an expired file remains, it may be followed by a gap that only the eviction list explains.
         if !store.archive.oldest().is_some_and(|(_, latest)| (round.is_expired)(latest)) {
             store.evictions.expire(&store.terms.barrier, round.is_expired)?;
         }
@@ -119,7 +119,7 @@ impl Retention {
         Ok(true)
     }
 
-    /// Returns the owners that are over their share, and the oldest file with records of theirs.
+    /// Returns the owners that exceed their share, and the oldest file that contains their records.
     fn choose(&self, round: &Round<'_>) -> Option<(Source, BTreeSet<Owner>)> {
         let retained = round.store.retained();
         let mut total = Usage::default();
@@ -144,7 +144,7 @@ impl Round<'_> {
         self.store.archive.bytes() + self.store.retained().bytes()
     }
 
-    /// Locks searches out, since they could miss records that move between files.
+    /// Blocks searches, which could otherwise miss records that move between files.
     fn lock_retained(&self) -> RwLockWriteGuard<'_, Retained> {
         self.store.retained.write().unwrap_or_else(PoisonError::into_inner)
     }
@@ -246,7 +246,7 @@ impl Eviction<'_> {
         Ok(merged)
     }
 
-    /// Reads a retained file. A damaged one has no records, so that it cannot block eviction permanently.
+    /// Reads a retained file. A damaged one is treated as empty, so that it cannot block eviction permanently.
     fn read(&self, number: u64) -> io::Result<Records> {
         match self.retained.read(&self.round.store.terms.barrier, number) {
             Err(error) if is_damage(&error) => {
@@ -258,7 +258,7 @@ impl Eviction<'_> {
     }
 
     /// Returns the small retained file that is closest in time to the pending survivors. Without merging, a quiet
-    /// account would pay for one file for each record that stood between those of a flood.
+    /// account would be charged a whole file for each of its records interleaved with a flood.
     fn small_neighbour(&self, source: Source) -> Option<u64> {
         let (_, _, first) = self.survivors.iter().next()?;
         let is_other = |number| source != Source::Retained(number) && !self.written.contains(&number);

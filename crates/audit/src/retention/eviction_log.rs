@@ -1,6 +1,6 @@
-//! The durable list of evictions, from which verification and metrics report lost records after a restart too.
+//! The persistent eviction list, which lets verification and metrics report lost records across restarts.
 //!
-//! The file is a magic number followed by the sealed list. It exists only after an eviction.
+//! The file is a magic number followed by the encrypted list. It is created by the first eviction.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,10 +20,10 @@ const NEW_FILE: &str = "evictions.new";
 /// The part of one node's chain that evictions have affected.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct Evicted {
-    /// Lowest sequence number that left the chain.
+    /// Lowest sequence number removed from the chain.
     #[prost(uint64, tag = "1")]
     pub(crate) first: u64,
-    /// Highest sequence number that left the chain.
+    /// Highest sequence number removed from the chain.
     #[prost(uint64, tag = "2")]
     pub(crate) last: u64,
     /// Records that were deleted, as opposed to retained.
@@ -102,7 +102,7 @@ impl Evictions {
         self.update(barrier, |list| list.nodes.retain(is_current))
     }
 
-    /// Only the keeper's thread changes the list, so the lock need not be held during the write.
+    /// Only the maintenance thread changes the list, so the lock need not be held during the write.
     fn update(&self, barrier: &Barrier, change: impl FnOnce(&mut EvictionList)) -> io::Result<()> {
         let mut list = self.lock().clone();
         change(&mut list);

@@ -1,5 +1,5 @@
-//! Fair shares of the trail's capacity: the owner that each record is charged to, and the owners that lose records
-//! when the trail is full.
+//! Fair sharing of the trail's capacity: which owner each record is charged to, and which owners lose records when the
+//! trail is full.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -9,10 +9,10 @@ use prost::Message;
 use crate::record::is_unauthenticated;
 use crate::record::schema as pb;
 
-/// Unauthenticated requests keep one part in this many of a full trail.
+/// Unauthenticated requests may use 1/N of a full trail.
 const UNAUTHENTICATED_PARTS: u64 = 16;
-/// Owners within one part in this many of the largest are evicted with it. Otherwise a file would be rewritten once
-/// for each of many equal owners.
+/// Owners within 1/N of the largest are evicted with it. Otherwise a file would be rewritten once for each of many
+/// equally large owners.
 const MARGIN_PARTS: u64 = 8;
 /// The zstd level of the archive.
 const LEVEL: i32 = 1;
@@ -20,12 +20,12 @@ const LEVEL: i32 = 1;
 /// The party whose share a record counts against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Owner {
-    /// Anybody can cause these records, so they never count against the account that sees them.
+    /// Anyone can cause these records, so they never count against the account that sees them.
     Unauthenticated,
     /// Records without an account, and records that cannot be decoded.
     Cluster,
-    /// Records in the trail of `account`. Each foreign `caller` has a share of its own, so that it can displace neither
-    /// the account's records nor, by flooding its own trail, the evidence of its access.
+    /// Records in the trail of `account`. Each cross-account `caller` has a separate share, so that it can displace
+    /// neither the account's records nor, by flooding its own trail, the evidence of its access.
     Account { account: u64, caller: u64 },
 }
 
@@ -110,8 +110,9 @@ impl Usage {
         self.0.keys().any(|owner| owners.contains(owner))
     }
 
-    /// Returns the owners that lose records because the total exceeds `capacity`: unauthenticated traffic beyond its
-    /// part, or else the largest owners. An owner within an equal share of the rest is never among them.
+    /// Returns the owners that lose records because the total exceeds `capacity`: unauthenticated traffic if it exceeds
+    /// its allowance, and otherwise the largest owners. An owner within an equal share of the remaining capacity is
+    /// never included.
     pub(crate) fn over_share(&self, capacity: u64) -> BTreeSet<Owner> {
         let unauthenticated = self.0.get(&Owner::Unauthenticated).copied().unwrap_or(0);
         let others = || self.0.iter().filter(|(owner, _)| **owner != Owner::Unauthenticated);

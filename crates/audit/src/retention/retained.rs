@@ -1,14 +1,14 @@
 //! Retained records: those that shared an archive file with evicted records.
 //!
-//! A hash chain cannot lose single records. Eviction therefore deletes a whole archive file, after copying the records
-//! of all other owners here. They keep their node and sequence number, and so their event ID, and searches find them.
-//! They are encrypted and authenticated like the archive, but are no longer part of a chain.
+//! Individual records cannot be removed from a hash chain. Eviction therefore deletes a whole archive file, after
+//! copying the records of all other owners here. They keep their node and sequence number, and thus their event ID, and
+//! remain searchable. They are encrypted and authenticated like the archive, but are no longer part of a chain.
 //!
-//! A file is `magic | header length | header | body` and never changes. The length is four little-endian bytes. Header
-//! and body are sealed for the file's number. The body is compressed, and holds one frame for each record: the node and
-//! the sequence number, eight little-endian bytes each, then the message.
+//! A file is `magic | header length | header | body` and is immutable. The length is a little-endian `u32`. Header and
+//! body are encrypted and bound to the file number. The body is compressed and holds one frame per record: the node and
+//! the sequence number (little-endian `u64` each), then the message.
 //!
-//! Nothing else refers to this directory, so a release that does not know it opens the trail all the same.
+//! Nothing else refers to this directory, so releases that predate it can still open the trail.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
@@ -26,7 +26,7 @@ use crate::store::run::{frames, message, push_frame, time};
 
 /// Uncompressed bytes at which a file is full.
 pub(crate) const FILE_BYTES: usize = 4 << 20;
-/// Limit of a header or a body that is read. A body ends with a whole record.
+/// Maximum header or body size accepted on read. A body can exceed `FILE_BYTES` because it ends with a complete record.
 const PART_BYTES_LIMIT: usize = 2 * FILE_BYTES;
 const MAGIC: &[u8; 8] = b"conclrt1";
 const EXTENSION: &str = ".retained";
@@ -38,7 +38,7 @@ const LEVEL: i32 = 1;
 pub(crate) struct Retained {
     dir: PathBuf,
     files: BTreeMap<u64, RetainedFile>,
-    /// Highest number of a file, including damaged ones.
+    /// Highest file number, including damaged files.
     newest: u64,
     /// Names of the files whose header is damaged.
     pub(crate) damaged: Vec<String>,
@@ -246,7 +246,7 @@ fn name_of(number: u64) -> String {
     format!("{number:010}{EXTENSION}")
 }
 
-/// The associated data of a file's parts. Its length differs from that of all parts of the archive.
+/// Returns the associated data for a file's parts. Its length differs from that of any associated data in the archive.
 fn binding(number: u64) -> Vec<u8> {
     [MAGIC.as_slice(), b"/", number.to_le_bytes().as_slice()].concat()
 }

@@ -1,85 +1,80 @@
-//! Searches in the trail.
+//! Audit trail search queries and results.
 
 use types::{AccountId, Timestamp};
 
 use crate::record::Record;
 use crate::record::error_names::{common_text, names_error};
 
-/// Attributes that records are found by: those of CloudTrail's LookupEvents, and the error.
+/// A search filter: one of CloudTrail's LookupEvents attributes, or an error code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Attribute {
-    /// Id of the event.
     EventId(String),
-    /// Name of the operation without its service.
+    /// The operation name without its service prefix.
     EventName(String),
-    /// Tells whether the action changes nothing.
+    /// Whether the action changes nothing.
     ReadOnly(bool),
-    /// Name of the caller.
+    /// The caller's name.
     Username(String),
-    /// Type of an object.
     ResourceType(String),
-    /// ARN or name of an object.
+    /// A resource's ARN or name.
     ResourceName(String),
-    /// Service, `secretsmanager.amazonaws.com`.
+    /// The service, such as `secretsmanager.amazonaws.com`.
     EventSource(String),
     /// ID of the access key that signed the request, or that the console session was derived from.
     AccessKeyId(String),
-    /// Any name of the error that the request ended with, as a client or a record shows it; `None` for any error.
+    /// The error code, as seen by the client or as recorded. `None` matches any error.
     ErrorCode(Option<String>),
 }
 
-/// Place of a record in the trail of the cluster.
+/// The position of a record in the cluster-wide trail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Place {
-    /// Time of the record.
     pub time: Timestamp,
-    /// Node that wrote it.
+    /// The node that wrote the record.
     pub node: u64,
-    /// Number of the record among those of its node. Records that follow each other have numbers that do.
+    /// The per-node sequence number. Consecutive records have consecutive numbers.
     pub sequence: u64,
 }
 
-/// Search for records.
+/// A query for audit records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
-    /// Account whose trail is searched; `None` for that of the whole cluster.
+    /// The account whose trail is searched, or `None` for the whole cluster.
     pub account: Option<AccountId>,
-    /// Region that the records are of; `None` for all.
+    /// The region to search, or `None` for all regions.
     pub region: Option<String>,
-    /// Attributes that a record must have, all of them.
+    /// Filters that must all match.
     pub attributes: Vec<Attribute>,
-    /// Earliest time.
+    /// Start of the time range, inclusive.
     pub from: Timestamp,
-    /// Latest time.
+    /// End of the time range, inclusive.
     pub until: Timestamp,
-    /// Place of the last record of the page before; records at it and after it are left out.
+    /// Pagination cursor: only records before this position are returned.
     pub before: Option<Place>,
-    /// Most records of a page.
+    /// Maximum records per page.
     pub limit: usize,
 }
 
-/// A record and its place.
+/// A record with its position and event ID.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Located {
-    /// Place of the record.
     pub place: Place,
-    /// Id of the event, a UUID.
+    /// The event ID, a UUID.
     pub event_id: String,
-    /// The record.
     pub record: Record,
 }
 
-/// Records that were found, newest first.
+/// A page of search results, newest first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Page {
-    /// The records. A page can be short or empty although there are more, because a search ends in time.
+    /// May be short or empty even if more records match, because a search has a time limit.
     pub records: Vec<Located>,
-    /// Place to go on from; `None` on the last page.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<Place>,
 }
 
 impl Search {
-    /// Tells whether a record belongs to the answer.
+    /// Returns whether a record matches the query.
     pub fn matches(&self, located: &Located) -> bool {
         let has_id = |attribute: &Attribute| match attribute {
             Attribute::EventId(id) => located.event_id == *id,
@@ -88,7 +83,7 @@ impl Search {
         self.wants(located.place, &located.record) && self.attributes.iter().all(has_id)
     }
 
-    /// Tells whether a record belongs to the answer, if its event has the id that is asked for.
+    /// Like [`Self::matches`], but ignores event ID filters.
     pub(crate) fn wants(&self, place: Place, record: &Record) -> bool {
         self.account.is_none_or(|account| record.account == Some(account))
             && self.region.as_ref().is_none_or(|region| record.region == *region)
@@ -99,7 +94,7 @@ impl Search {
 }
 
 impl Attribute {
-    /// Tells whether a record has the attribute. An id is no part of the record.
+    /// Returns whether a record has this attribute. Always true for an event ID, which is not stored in the record.
     fn is_of(&self, record: &Record) -> bool {
         match self {
             Self::EventId(_) => true,
@@ -121,7 +116,7 @@ impl Attribute {
         }
     }
 
-    /// A text that the bytes of each record with the attribute have in them.
+    /// Returns a substring that the encoding of every matching record contains.
     pub(crate) fn text(&self) -> Option<&str> {
         match self {
             Self::EventName(text)

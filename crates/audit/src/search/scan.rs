@@ -1,4 +1,4 @@
-//! Searches: runs are read from the newest to the oldest, until no older one can have a record for the page.
+//! Search execution. Runs are scanned from newest to oldest until no older run can contribute to the page.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -13,27 +13,27 @@ use crate::record::schema as pb;
 use crate::search::query::{Attribute, Located, Page, Place, Search};
 use crate::store::run::{Facts, Run, message};
 
-/// Time after which a search answers with what it has.
+/// Time after which a search returns a partial page.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
-/// Records of a page, whatever a search asks for.
+/// Maximum page size, regardless of the requested limit.
 const PAGE_RECORDS: usize = 1_000;
 
-/// A search under way.
+/// A search in progress.
 pub(crate) struct Finding<'a> {
     cluster: ClusterId,
     search: &'a Search,
     limit: usize,
-    /// Node and number of the one record that can be meant, if an id is asked for.
+    /// Node and sequence number of the only possible match, when searching by event ID.
     only: Option<(u64, u64)>,
-    /// Texts that each record for the answer has in its bytes.
+    /// Substrings that the encoding of every matching record contains.
     texts: Vec<&'a str>,
-    /// The newest records, one more than the page has.
+    /// The newest matches, up to one more than the page size.
     found: BTreeMap<Place, Record>,
     began: Instant,
 }
 
 impl<'a> Finding<'a> {
-    /// Begins a search; `None` if no record can be meant.
+    /// Starts a search. Returns `None` if no record can match.
     pub(crate) fn begin(cluster: ClusterId, search: &'a Search) -> Option<Self> {
         let mut only = None;
         for attribute in &search.attributes {
@@ -51,23 +51,22 @@ impl<'a> Finding<'a> {
         Some(Self { cluster, search, limit, only, texts, found, began })
     }
 
-    /// Latest time that a record for the answer can have.
+    /// Returns the latest time that a matching record can have.
     pub(crate) fn newest(&self) -> Timestamp {
         self.search.before.map_or(self.search.until, |before| before.time.min(self.search.until))
     }
 
-    /// Tells whether the page is complete without the runs whose last record is not later than `latest`.
+    /// Returns whether the page is complete without the runs that end at or before `latest`.
     pub(crate) fn is_complete_without(&self, latest: Timestamp) -> bool {
         let is_full = self.found.len() > self.limit;
         latest < self.search.from || is_full && self.found.keys().next().is_some_and(|oldest| oldest.time > latest)
     }
 
-    /// Tells whether the search has taken its time.
     pub(crate) fn is_late(&self) -> bool {
         self.began.elapsed() >= SEARCH_TIME
     }
 
-    /// Tells whether a run can have a record for the answer.
+    /// Returns whether a run may contain a match.
     pub(crate) fn wants(&self, facts: &Facts) -> bool {
         let has_it = |(node, sequence)| facts.node.0 == node && (facts.first..=facts.last()).contains(&sequence);
         self.overlaps(facts.earliest, facts.latest) && self.only.is_none_or(has_it)
@@ -78,7 +77,7 @@ impl<'a> Finding<'a> {
         earliest <= self.newest() && latest >= self.search.from
     }
 
-    /// Takes the records of a run that belong to the answer.
+    /// Collects the matching records of a run.
     pub(crate) fn look(&mut self, run: &Run) {
         self.look_at(run.frames().map(|(sequence, frame)| (run.facts.node, sequence, message(frame))));
     }
@@ -103,16 +102,16 @@ impl<'a> Finding<'a> {
         }
     }
 
-    /// Looks for the texts, which takes less time than to read a message.
+    /// Checks for the required substrings, which is cheaper than decoding the message.
     fn may_be_meant(&self, message: &[u8]) -> bool {
         self.texts.iter().all(|text| memchr::memmem::find(message, text.as_bytes()).is_some())
     }
 
-    /// Ends the search, after all runs or at those whose last record has the time `rest`.
+    /// Returns the page. `rest` is the latest record time among the unscanned runs, or `None` if all runs were scanned.
     pub(crate) fn end(mut self, rest: Option<Timestamp>) -> Page {
         let mut next = None;
         if let Some(time) = rest.filter(|rest| !self.is_complete_without(*rest)) {
-            // Runs that were not read may have records as new as that.
+            // Unscanned runs may contain records up to this time, so defer older matches to the next page.
             let place = Place { time, node: u64::MAX, sequence: u64::MAX };
             self.found = self.found.split_off(&place);
             next = Some(place);

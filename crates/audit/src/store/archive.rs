@@ -1,9 +1,9 @@
-//! The archive: older records in blocks, compressed, in files that never change.
+//! The audit archive: immutable files that store older records in compressed blocks.
 //!
-//! A file is `magic | block... | index | table | trailer`. A block is a run of two thousand records or more, compressed
-//! and sealed for its place. The table is sealed too, and says where everything stands. The trailer is the table's
-//! offset and length, eight little-endian bytes each, and the magic again. A file gets its name when all of it is
-//! durable, so none is ever torn.
+//! The file layout is `magic | block... | index | table | trailer`. A block is a run, typically of 2,048 records or
+//! more. It is compressed, then encrypted with its position in the chain as associated data. The table, also encrypted,
+//! locates the blocks and the index. The trailer holds the table's offset and length (little-endian `u64` each) and
+//! repeats the magic number. A file is renamed into place only once it is durable, so it is never torn.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
@@ -28,20 +28,19 @@ const MAGIC: &[u8; 8] = b"conclad\n";
 const TRAILER_BYTES: u64 = 24;
 const EXTENSION: &str = ".trail";
 const NEW_FILE: &str = "new";
-/// Blocks of a file: a bit of the index for each.
+/// Maximum blocks per file. The index has one bit per block.
 const BLOCKS: usize = 64;
-/// Records and bytes after which a block ends. Names come again in larger blocks, and searches read more for each
-/// record.
+/// Record count and size at which a block is closed. Larger blocks compress repeated names better, but make a search
+/// read more for each match.
 const BLOCK_RECORDS: u64 = 2_048;
 const BLOCK_BYTES: usize = 1 << 20;
-/// Bytes of a block in the clear: it ends with a whole run.
+/// Maximum uncompressed block size. A block can exceed `BLOCK_BYTES` because it ends with a complete run.
 const BLOCK_BYTES_LIMIT: usize = 2 << 20;
-/// Bytes of a table that are read.
+/// Maximum table size accepted on read.
 const TABLE_BYTES_LIMIT: u64 = 1 << 20;
-/// The fastest level of zstd. Higher ones gain little on records that are much alike.
+/// The fastest zstd level. Higher levels gain little on such similar records.
 const LEVEL: i32 = 1;
 
-/// A file of the archive.
 #[derive(Debug)]
 struct ArchiveFile {
     /// Offset and length of each block.
@@ -49,23 +48,21 @@ struct ArchiveFile {
     facts: Vec<Facts>,
     ends: Vec<(NodeId, Head)>,
     index: Index,
-    /// Entry of the log after those whose records are here.
+    /// Index of the first log entry after those archived in this file.
     end: Entry,
     bytes: u64,
 }
 
-/// The files of a directory.
 #[derive(Debug)]
 pub(crate) struct Archive {
     dir: PathBuf,
     files: RwLock<BTreeMap<u32, Arc<ArchiveFile>>>,
-    /// Highest number of a file, also of one that is damaged.
+    /// Highest file number, including damaged files.
     newest: AtomicU32,
     /// Names of the files that could not be opened.
     unreadable: Vec<String>,
 }
 
-/// A file that cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ArchiveError {
     #[error("cannot read {}", .0.display())]
@@ -75,10 +72,10 @@ pub(crate) enum ArchiveError {
 }
 
 impl Archive {
-    /// Opens the files of a directory. Those that are damaged are told of and left out.
+    /// Opens the archive files in `dir`. Damaged files are logged and skipped.
     pub(crate) fn open(dir: &Path, barrier: &Barrier) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        // What is left of a file that a crash cut off.
+        // Remove any partial file left by a crash.
         let _none = fs::remove_file(dir.join(NEW_FILE));
         let (mut files, mut newest, mut unreadable) = (BTreeMap::new(), 0, Vec::new());
         for entry in fs::read_dir(dir)? {
@@ -101,7 +98,7 @@ impl Archive {
         Ok(Self { dir: dir.to_owned(), files: RwLock::new(files), newest: AtomicU32::new(newest), unreadable })
     }
 
-    /// Returns the names of the files that were left out because they could not be opened.
+    /// Returns the names of the files that were skipped because they could not be opened.
     pub(crate) fn unreadable(&self) -> &[String] {
         &self.unreadable
     }
@@ -118,36 +115,33 @@ impl Archive {
         self.dir.join(name_of(number))
     }
 
-    /// Adds all files to the catalog. Returns the first entry of the log that none of them holds.
+    /// Adds all files to the catalog. Returns the index of the first log entry that is not archived.
     pub(crate) fn catalog(&self, catalog: &Catalog) -> Entry {
         let files = self.files();
         files.iter().for_each(|(number, file)| catalog.archive(*number, &file.facts, &file.ends, 0));
         files.values().map(|file| file.end).max().unwrap_or(0)
     }
 
-    /// Bytes of all files.
     pub(crate) fn bytes(&self) -> u64 {
         self.files.read().unwrap_or_else(PoisonError::into_inner).values().map(|file| file.bytes).sum()
     }
 
-    /// Returns the size of each file.
     pub(crate) fn sizes(&self) -> BTreeMap<u32, u64> {
         self.files().into_iter().map(|(number, file)| (number, file.bytes)).collect()
     }
 
-    /// Describes the blocks of a file, in order.
+    /// Returns the summaries of a file's blocks, in order.
     pub(crate) fn blocks(&self, number: u32) -> Vec<Facts> {
         self.file(number).map(|file| file.facts.clone()).unwrap_or_default()
     }
 
-    /// The oldest file, and the time of its latest record.
+    /// Returns the number of the oldest file and the time of its latest record.
     pub(crate) fn oldest(&self) -> Option<(u32, Timestamp)> {
         let files = self.files.read().unwrap_or_else(PoisonError::into_inner);
         let (number, file) = files.first_key_value()?;
         Some((*number, file.facts.iter().map(|facts| facts.latest).max().unwrap_or_default()))
     }
 
-    /// Deletes a file.
     pub(crate) fn delete(&self, number: u32, catalog: &Catalog) -> io::Result<()> {
         fs::remove_file(self.path(number))?;
         self.files.write().unwrap_or_else(PoisonError::into_inner).remove(&number);
@@ -155,14 +149,14 @@ impl Archive {
         File::open(&self.dir)?.sync_all()
     }
 
-    /// The blocks of a file that may have records with these attributes, a bit for each.
+    /// Returns a bitmask of the blocks in a file that may contain records with these attributes.
     pub(crate) fn blocks_with(&self, number: u32, attributes: &[Attribute]) -> u64 {
         let found = self.file(number).map(|file| file.index.blocks_with(&File::open(self.path(number))?, attributes));
-        // Without its index a file is searched whole.
+        // If the index is unreadable, scan the whole file.
         found.transpose().ok().flatten().unwrap_or(u64::MAX)
     }
 
-    /// Reads a block; `None` if its file has been deleted.
+    /// Reads a block. Returns `None` if its file has been deleted.
     pub(crate) fn read(&self, barrier: &Barrier, number: u32, block: u32) -> Result<Option<Run>, ArchiveError> {
         let Some(file) = self.file(number) else { return Ok(None) };
         let at = usize::try_from(block).unwrap_or(usize::MAX);
@@ -177,8 +171,8 @@ impl Archive {
         Ok(Some(run))
     }
 
-    /// Writes a new file with records of the log, as many as it takes. `next` gives the runs, with the entry after
-    /// each. The catalog has the records there afterwards.
+    /// Writes a new archive file and updates the catalog to point at it. `next` yields each run with the index of the
+    /// following log entry, and is called until the file is full.
     pub(crate) fn add(
         &self,
         barrier: &Barrier,
@@ -201,7 +195,7 @@ impl Archive {
         })?;
         let Some(file) = written.map(Arc::new) else { return Ok(None) };
         self.newest.store(number, Ordering::Relaxed);
-        // First, since whoever finds a block in the catalog reads it.
+        // Register the file first, because a block can be read as soon as it is in the catalog.
         self.files.write().unwrap_or_else(PoisonError::into_inner).insert(number, Arc::clone(&file));
         catalog.archive(number, &file.facts, &file.ends, file.end);
         Ok(Some(file.end))
@@ -272,7 +266,7 @@ impl ArchiveFile {
     }
 }
 
-/// A file as it is written.
+/// Writes one archive file.
 struct Writer<'a> {
     barrier: &'a Barrier,
     number: u32,
@@ -280,18 +274,17 @@ struct Writer<'a> {
     offset: u64,
     table: pb::Table,
     index: archive_index::Builder,
-    /// The block that each node's records go to.
+    /// The block being filled for each node.
     open: BTreeMap<NodeId, Collected>,
-    /// The last block of each node that is written.
+    /// The last block written for each node.
     last: BTreeMap<NodeId, Run>,
 }
 
-/// Records of a node that follow each other.
+/// Consecutive records of one node that have not been written yet.
 struct Collected {
-    /// Number of the first one.
+    /// Sequence number of the first record.
     first: u64,
     count: u64,
-    /// The bytes of their run.
     bytes: Vec<u8>,
 }
 
@@ -317,16 +310,16 @@ impl<'a> Writer<'a> {
         self.file.write_all(bytes)
     }
 
-    /// Tells whether the file might not have a block for the next run.
+    /// Returns whether the next run might exceed the block limit.
     fn is_full(&self) -> bool {
         self.table.blocks.len() + self.open.len() + 1 >= BLOCKS
     }
 
-    /// Adds a run, and the entry of the log after it.
+    /// Adds a run. `end` is the index of the log entry after it.
     fn add(&mut self, run: &Run, end: Entry) -> io::Result<()> {
         let (node, before) = (run.facts.node, run.before());
         if self.open.get(&node).is_some_and(|open| open.first + open.count != run.facts.first) {
-            // A gap in the chain.
+            // The chain has a gap, and a block must be contiguous.
             self.close(node)?;
         }
         let open = self.open.entry(node).or_insert_with(|| {
@@ -343,7 +336,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Writes the open block of a node.
+    /// Compresses, encrypts and writes a node's open block.
     fn close(&mut self, node: NodeId) -> io::Result<()> {
         let Some(open) = self.open.remove(&node) else { return Ok(()) };
         let run = Run::parse(node, open.first, open.bytes).map_err(io::Error::other)?;
@@ -364,7 +357,7 @@ impl<'a> Writer<'a> {
         self.write(&sealed)
     }
 
-    /// Writes what is left, and the table.
+    /// Writes the remaining blocks, the index, the table and the trailer.
     fn finish(mut self) -> io::Result<ArchiveFile> {
         for node in self.open.keys().copied().collect::<Vec<_>>() {
             self.close(node)?;

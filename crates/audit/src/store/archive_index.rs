@@ -1,7 +1,7 @@
-//! The index of an archive file: which of its blocks have a record with an attribute.
+//! The index of an archive file. It maps each search attribute to a bitmask of the blocks that contain it.
 //!
-//! Names stand nowhere in the clear. An attribute is the beginning of a SHA-256 over a key of the file, the number of
-//! its kind and its value.
+//! The index holds no plaintext names. An attribute is stored as a truncated SHA-256 hash of a per-file key, the
+//! attribute kind and the value.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -13,11 +13,10 @@ use sha2::{Digest, Sha256};
 
 use crate::search::query::Attribute;
 
-/// Bytes of the key.
 pub(crate) const KEY_BYTES: usize = 16;
 const PAIR_BYTES: usize = 16;
 
-/// Kinds of attributes. Their numbers are part of the format.
+/// Attribute kinds. The discriminants are part of the file format.
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 enum Kind {
@@ -30,7 +29,6 @@ enum Kind {
     ResourceName = 6,
 }
 
-/// An index as it is made.
 #[derive(Debug)]
 pub(crate) struct Builder {
     key: [u8; KEY_BYTES],
@@ -42,9 +40,8 @@ impl Builder {
         Self { key, pairs: HashMap::new() }
     }
 
-    /// Adds the records of a block.
     pub(crate) fn add<'a>(&mut self, block: usize, messages: impl Iterator<Item = &'a [u8]>) {
-        // Most attributes are those of the record before.
+        // Most attributes repeat those of the previous record, so skip hashing them again.
         let mut last = [None; Kind::ResourceName as usize + 1];
         for message in messages {
             each_attribute(message, &mut |kind, value| {
@@ -55,12 +52,12 @@ impl Builder {
         }
     }
 
-    /// Number of the pairs.
+    /// Returns the number of (hash, block mask) pairs.
     pub(crate) fn pairs(&self) -> u64 {
         self.pairs.len() as u64
     }
 
-    /// The pairs as they are written: in the order of their hashes.
+    /// Serializes the pairs, sorted by hash.
     pub(crate) fn bytes(&self) -> Vec<u8> {
         let mut pairs: Vec<(u64, u64)> = self.pairs.iter().map(|(hash, blocks)| (*hash, *blocks)).collect();
         pairs.sort_unstable();
@@ -73,7 +70,7 @@ impl Builder {
     }
 }
 
-/// Place of an index in its file.
+/// The key and location of an index within its archive file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Index {
     pub(crate) key: [u8; KEY_BYTES],
@@ -82,7 +79,7 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// The blocks that may have a record with all of these attributes, a bit for each.
+    /// Returns a bitmask of the blocks that may contain a record with all of these attributes.
     pub(crate) fn blocks_with(&self, file: &File, attributes: &[Attribute]) -> io::Result<u64> {
         let mut blocks = u64::MAX;
         for attribute in attributes {
@@ -100,7 +97,7 @@ impl Index {
             let mut pair = [0; PAIR_BYTES];
             file.read_exact_at(&mut pair, self.offset + middle * PAIR_BYTES as u64)?;
             let pair = u128::from_le_bytes(pair);
-            // The first number is the lower half.
+            // The hash is the low half of the pair.
             match u64::try_from(pair & u128::from(u64::MAX)).unwrap_or(0).cmp(&hash) {
                 std::cmp::Ordering::Less => low = middle + 1,
                 std::cmp::Ordering::Greater => high = middle,
@@ -111,7 +108,7 @@ impl Index {
     }
 }
 
-/// The part of an attribute that the index knows.
+/// Returns the index kind and value of an attribute, or `None` if it is not indexed.
 fn indexed(attribute: &Attribute) -> Option<(Kind, &str)> {
     Some(match attribute {
         Attribute::EventName(name) => (Kind::EventName, name),
@@ -130,10 +127,10 @@ fn hash(key: &[u8; KEY_BYTES], kind: Kind, value: &[u8]) -> u64 {
     digest.first_chunk().map_or(0, |first| u64::from_le_bytes(*first))
 }
 
-/// Calls `take` with each attribute of a record's message. Only the fields that matter are read, since every record
-/// comes by here on every node.
+/// Calls `take` with each indexed attribute of an encoded record. Only the relevant fields are parsed, because every
+/// node does this for every record.
 fn each_attribute<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) {
-    // The numbers are those of the schema.
+    // Field numbers must match the schema.
     each_field(message, &mut |number, value| match number {
         3 => {
             let colon = value.iter().position(|byte| *byte == b':');
@@ -155,7 +152,7 @@ fn each_attribute<'a>(message: &'a [u8], take: &mut impl FnMut(Kind, &'a [u8])) 
     });
 }
 
-/// Calls `take` with the number and the bytes of each field that has a length.
+/// Calls `take` with the number and content of each length-delimited field.
 fn each_field<'a>(mut message: &'a [u8], take: &mut impl FnMut(u32, &'a [u8])) {
     while !message.is_empty() {
         let Ok((number, wire_type)) = decode_key(&mut message) else { return };
@@ -168,7 +165,7 @@ fn each_field<'a>(mut message: &'a [u8], take: &mut impl FnMut(u32, &'a [u8])) {
                 message = rest;
                 take(number, bytes);
             }
-            // A record has no such fields.
+            // Records use no other wire types.
             _ => return,
         }
     }

@@ -1,4 +1,4 @@
-//! The catalog: which runs there are, where they stand, and from when to when their records are.
+//! The in-memory catalog of runs: their locations on disk, sequence numbers and time ranges.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
@@ -8,28 +8,21 @@ use types::{NodeId, Timestamp};
 
 use crate::store::run::{Facts, Head};
 
-/// Runs that a search takes from the catalog at once.
+/// Number of runs that a search fetches from the catalog at a time.
 const TAKEN_AT_ONCE: usize = 64;
 
 /// Index of an entry in the log.
 pub(crate) type Index = u64;
 
-/// Place of a run on the disk. The archive is older than the log.
+/// The location of a run on disk. Archive slots sort before log slots because they are older.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Slot {
-    /// A block of an archive file.
-    Block {
-        /// Number of the file.
-        file: u32,
-        /// Number of the block in the file.
-        block: u32,
-    },
-    /// An entry of the log.
+    Block { file: u32, block: u32 },
     Entry(Index),
 }
 
 impl Slot {
-    /// File and block of a run in the archive.
+    /// Returns the file and block numbers if the run is archived.
     pub(crate) const fn block(self) -> Option<(u32, u32)> {
         match self {
             Self::Block { file, block } => Some((file, block)),
@@ -38,7 +31,6 @@ impl Slot {
     }
 }
 
-/// The runs of a trail.
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
     content: Mutex<Content>,
@@ -47,11 +39,11 @@ pub(crate) struct Catalog {
 #[derive(Debug, Default)]
 struct Content {
     runs: BTreeMap<Slot, Facts>,
-    /// The same runs by the time of their latest record.
+    /// Index by the time of each run's latest record.
     by_time: BTreeSet<(Timestamp, Slot)>,
-    /// The same runs by node and number of their first record.
+    /// Index by node and first sequence number.
     by_place: BTreeMap<(NodeId, u64), Slot>,
-    /// End of each node's chain.
+    /// The head of each node's chain.
     heads: BTreeMap<NodeId, Head>,
 }
 
@@ -62,14 +54,14 @@ impl Content {
         self.by_place.insert((facts.node, facts.first), slot);
     }
 
-    /// Removes the runs of a range of slots that ends before `end`.
+    /// Removes the runs in the slots `from..end`.
     fn remove(&mut self, from: Slot, end: Slot) {
         let gone: Vec<(Slot, Facts)> = self.runs.range(from..end).map(|(slot, facts)| (*slot, *facts)).collect();
         for (slot, facts) in gone {
             self.runs.remove(&slot);
             self.by_time.remove(&(facts.latest, slot));
             let place = (facts.node, facts.first);
-            // The same records may stand in the archive by now.
+            // The key may already point to the archived copy of these records.
             if self.by_place.get(&place) == Some(&slot) {
                 self.by_place.remove(&place);
             }
@@ -82,15 +74,15 @@ impl Catalog {
         self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds a run that is durable, with the head of its node's chain after it.
+    /// Adds a durable run. `after` is the chain head that follows it.
     pub(crate) fn add(&self, slot: Slot, facts: Facts, after: Head) {
         let mut content = self.lock();
         content.insert(slot, facts);
         content.heads.insert(facts.node, after);
     }
 
-    /// Puts the blocks of an archive file into the place of the entries before `end`, which they hold. `ends` are the
-    /// ends of the chains there; those that are known from later entries stay.
+    /// Replaces the log entries before `end` with the blocks of the archive file that now holds them. `ends` are the
+    /// chain heads in that file; newer known heads are kept.
     pub(crate) fn archive(&self, file: u32, blocks: &[Facts], ends: &[(NodeId, Head)], end: Index) {
         let mut content = self.lock();
         content.remove(Slot::Entry(0), Slot::Entry(end));
@@ -105,7 +97,7 @@ impl Catalog {
         }
     }
 
-    /// Forgets an entry of the log. Returns the number of its records.
+    /// Removes a log entry and returns its record count.
     pub(crate) fn forget_entry(&self, index: Index) -> u64 {
         let mut content = self.lock();
         let records = content.runs.get(&Slot::Entry(index)).map_or(0, |facts| facts.count);
@@ -113,27 +105,24 @@ impl Catalog {
         records
     }
 
-    /// Forgets the blocks of an archive file.
     pub(crate) fn forget_file(&self, file: u32) {
         self.lock().remove(Slot::Block { file, block: 0 }, Slot::Block { file: file + 1, block: 0 });
     }
 
-    /// Records in the archive.
+    /// Returns the number of archived records.
     pub(crate) fn archived(&self) -> u64 {
         self.lock().runs.range(..Slot::Entry(0)).map(|(_, facts)| facts.count).sum()
     }
 
-    /// Forgets everything.
     pub(crate) fn clear(&self) {
         *self.lock() = Content::default();
     }
 
-    /// End of a node's chain.
     pub(crate) fn head(&self, node: NodeId) -> Option<Head> {
         self.lock().heads.get(&node).copied()
     }
 
-    /// Ends of all chains.
+    /// Returns the head of every node's chain.
     pub(crate) fn heads(&self) -> BTreeMap<NodeId, Head> {
         self.lock().heads.clone()
     }
@@ -143,14 +132,14 @@ impl Catalog {
         self.lock().by_time.last().map_or(Timestamp::ZERO, |(latest, _)| *latest)
     }
 
-    /// The next runs before a place in the order of time, newest first.
+    /// Returns the next batch of runs that precede `place` in time order, newest first.
     pub(crate) fn before(&self, place: (Timestamp, Slot)) -> Vec<(Slot, Facts)> {
         let content = self.lock();
         let older = content.by_time.range(..place).rev().take(TAKEN_AT_ONCE);
         older.filter_map(|(_, slot)| Some((*slot, *content.runs.get(slot)?))).collect()
     }
 
-    /// Records of a node after that number.
+    /// Counts a node's records after `sequence`.
     pub(crate) fn count_after(&self, node: NodeId, sequence: u64) -> u64 {
         let content = self.lock();
         let facts = |(_, slot): (&(NodeId, u64), &Slot)| content.runs.get(slot).copied();
@@ -160,7 +149,7 @@ impl Catalog {
             + later.filter_map(facts).map(|facts| facts.count).sum::<u64>()
     }
 
-    /// The first run of a node that has a record after that number.
+    /// Returns a node's first run that has a record after `sequence`.
     pub(crate) fn after(&self, node: NodeId, sequence: u64) -> Option<(Slot, Facts)> {
         let content = self.lock();
         let with_facts = |slot: &Slot| Some((*slot, *content.runs.get(slot)?));

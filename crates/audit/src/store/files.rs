@@ -1,12 +1,12 @@
-//! The files of a trail, and everything that is read from them.
+//! The on-disk layout of an audit trail, and reads from it.
 //!
 //! ```text
-//! terms         the terms that everything else is sealed under, see `keys`
-//! log/          the newest runs, an entry each
-//! archive/      the older ones, see `archive`
-//! retained/     records whose archive file was evicted, see `retained`
-//! evictions     the list of evictions, see `evictions`
-//! damaged-N/    files that could not be read, and segments of the log with entries that could not
+//! terms         the keys that encrypt everything else
+//! log/          the newest runs, one per entry
+//! archive/      older runs, compressed
+//! retained/     records that survived the eviction of their archive file
+//! evictions     the eviction list
+//! damaged-N/    quarantine for unreadable files and for log segments with unreadable entries
 //! ```
 
 use std::fs::{self, DirBuilder, File};
@@ -32,18 +32,18 @@ use crate::write::intents::{self, Unfinished};
 pub(crate) const LOG: &str = "log";
 pub(crate) const ARCHIVE: &str = "archive";
 pub(crate) const RETAINED: &str = "retained";
-/// Extension of a segment of the log.
+/// File extension of a log segment.
 const SEGMENT: &str = "log";
-/// Entries that are read at once.
+/// Number of log entries read at a time.
 const ENTRIES_AT_ONCE: Index = 64;
-/// Tries to read a run that is moved meanwhile.
+/// Maximum attempts to read a run that is being moved concurrently.
 const TRIES: usize = 100;
-/// Bytes of records that are kept in memory for searches and peers.
+/// Size of the in-memory log cache for searches and replication.
 const CACHE_BYTES: usize = 4 << 20;
-/// Size of the log segment that is added to a trail which is only read.
+/// Size of the log segment that is created when a trail is opened only for reading.
 const IDLE_SEGMENT_BYTES: u64 = 1 << 20;
 
-/// The files of a trail.
+/// The open files of a trail.
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) log: SegmentLog,
@@ -52,29 +52,29 @@ pub(crate) struct Store {
     pub(crate) retained: RwLock<Retained>,
     pub(crate) evictions: Evictions,
     pub(crate) retention: Mutex<Retention>,
-    /// True if the log ended before the archive does: later records than those of the archive were lost with it.
+    /// True if the log ended before the archive does, which means that any records newer than the archive were lost.
     pub(crate) has_lost_log: bool,
-    /// Requests of this node that had begun before it was opened, and have no record of their end.
+    /// This node's intents that had no final record when the store was opened.
     pub(crate) unfinished: Unfinished,
     dir: PathBuf,
-    /// Held while the log is shortened.
+    /// Held while entries are moved from the log to the archive.
     archiving: Mutex<()>,
-    /// Folder of the segments that had damaged entries since the store was opened.
+    /// The quarantine directory for segments found damaged since the store was opened.
     aside: Mutex<Option<PathBuf>>,
 }
 
-/// Result of a step that shortens the log.
+/// The result of one archiving step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Archived {
-    /// No entry could go.
+    /// There was nothing to archive.
     Nothing,
-    /// Entries went to the archive.
+    /// Entries were moved to the archive.
     Entries,
-    /// The oldest entry was damaged. It is set aside, with so many records.
+    /// The oldest entry was damaged and has been quarantined. Contains its record count.
     Damaged(u64),
 }
 
-/// Files that cannot be opened.
+/// An error in opening the trail's files.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
     #[error("the log of the audit trail cannot be opened")]
@@ -91,17 +91,17 @@ pub(crate) enum OpenError {
     Space { free: u64, needed: u64 },
 }
 
-/// Files that will never open.
+/// The extent of permanent damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// Some of those of the log.
+    /// Part of the log is damaged.
     Log,
-    /// All of them, because their terms are lost.
+    /// All files are unreadable because their keys are lost.
     All,
 }
 
 impl OpenError {
-    /// The files at fault, if it is theirs.
+    /// Returns the extent of the damage, or `None` if the error is not caused by damaged files.
     pub(crate) fn fault(&self) -> Option<Fault> {
         match self {
             Self::Log(LogError::Corrupt { .. } | LogError::Foreign { .. }) | Self::Damaged(..) => Some(Fault::Log),
@@ -112,7 +112,7 @@ impl OpenError {
         }
     }
 
-    /// The barrier term without which the files do not open, if that is the reason.
+    /// Returns the missing barrier term, if that is why the files cannot be opened.
     pub(crate) fn awaited_term(&self) -> Option<u32> {
         match self {
             Self::Terms(TermsError::Awaited(_, term)) => Some(*term),
@@ -136,8 +136,7 @@ impl From<OpenError> for io::Error {
 }
 
 impl Store {
-    /// Opens the files in `dir`, or makes empty ones, and reads into the catalog what they have. Returns also the index
-    /// of the next entry.
+    /// Opens or creates the files in `dir` and loads them into the catalog. Also returns the next log index.
     pub(crate) fn open(
         dir: &Path,
         node: NodeId,
@@ -174,7 +173,7 @@ impl Store {
             aside,
         };
         if has_lost_log || store.first() < archived {
-            // The log goes on after the archive, or a crash came before the entries there were deleted.
+            // Either a lost log must resume after the archive, or a crash prevented archived entries from being purged.
             store.purge(node, archived).map_err(OpenError::Read)?;
         }
         store.unfinished = store.catalog_log(node, catalog)?;
@@ -197,17 +196,17 @@ impl Store {
         self.retained.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Index of the first entry of the log, or of the next one if there is none.
+    /// Returns the index of the first log entry, or the next index if the log is empty.
     pub(crate) fn first(&self) -> Index {
         self.log.state().purged.map_or(0, |purged| purged.index + 1)
     }
 
-    /// Index of the next entry.
+    /// Returns the index of the next log entry.
     pub(crate) fn next(&self) -> Index {
         self.log.state().last.map_or(0, |last| last.index + 1)
     }
 
-    /// Deletes the entries before `end`. The log goes on there if it has not come so far.
+    /// Deletes the entries before `end`. If the log is shorter, it continues at `end`.
     pub(crate) fn purge(&self, node: NodeId, end: Index) -> io::Result<()> {
         match end.checked_sub(1) {
             Some(index) => self.log.purge(LogId { term: 0, leader: node, index }),
@@ -215,7 +214,7 @@ impl Store {
         }
     }
 
-    /// Reads the log into the catalog. Returns the beginnings of requests of `this` node that have no end.
+    /// Loads the log into the catalog. Returns the intents that have no final record from `this` node.
     fn catalog_log(&self, this: NodeId, catalog: &Catalog) -> Result<Unfinished, OpenError> {
         let (mut next, end) = (self.first(), self.next());
         let mut unfinished = Unfinished::default();
@@ -249,8 +248,8 @@ impl Store {
         Run::open(&self.terms.barrier, entry.id.leader, entry.id.term, entry.payload.bytes())
     }
 
-    /// Moves the oldest entries into a new file of the archive, as many as it takes of those before `end`. A damaged
-    /// entry ends the file. It is set aside by the next call, when it is the oldest one.
+    /// Moves the oldest entries before `end` into one new archive file. The file ends at a damaged entry, which the
+    /// next call finds at the start of the log and quarantines.
     pub(crate) fn archive(&self, node: NodeId, catalog: &Catalog, end: Index) -> io::Result<Archived> {
         let _alone = self.archiving.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut reader, mut index) = (Reader::new(self), self.first());
@@ -274,7 +273,7 @@ impl Store {
         };
         let archived = self.archive.add(&self.terms.barrier, catalog, next)?;
         if archived.is_some() || failed.is_none() && index > self.first() {
-            // Also the beginnings after the last run.
+            // This also drops the intents after the last run.
             self.purge(node, index)?;
             return Ok(Archived::Entries);
         }
@@ -297,7 +296,7 @@ impl Store {
         }
     }
 
-    /// Links the segments of the log into a folder where nothing deletes them. Returns the folder.
+    /// Hard-links the log segments into a quarantine directory, where they are never deleted. Returns that directory.
     fn keep_segments(&self) -> io::Result<PathBuf> {
         let mut aside = self.aside.lock().unwrap_or_else(PoisonError::into_inner);
         let kept = match aside.take() {
@@ -312,7 +311,7 @@ impl Store {
             let is_segment = path.extension().is_some_and(|extension| extension == SEGMENT);
             let Some(name) = path.file_name().filter(|_| is_segment) else { continue };
             match fs::hard_link(&path, folder.join(name)) {
-                // The archive has all of the segment, or an earlier entry was damaged too.
+                // The segment was fully archived in the meantime, or already linked for an earlier damaged entry.
                 Err(error) if [io::ErrorKind::NotFound, io::ErrorKind::AlreadyExists].contains(&error.kind()) => {}
                 linked => linked?,
             }
@@ -322,19 +321,19 @@ impl Store {
     }
 }
 
-/// Waits until all that a log was told is on the disk.
+/// Waits until all previous writes to the log are durable.
 pub(crate) fn sync(log: &SegmentLog) -> io::Result<()> {
     append_durably(log, Vec::new())
 }
 
-/// Appends entries, and waits until they are on the disk.
+/// Appends entries and waits until they are durable.
 pub(crate) fn append_durably(log: &SegmentLog, entries: Vec<LogEntry>) -> io::Result<()> {
     let (done, synced) = mpsc::channel();
     log.append(entries, Box::new(move |result| _ = done.send(result)));
     synced.recv().map_err(io::Error::other)?
 }
 
-/// Moves all files to where nothing touches them. Returns that place.
+/// Moves all of the trail's files to a new quarantine directory, and returns it.
 pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     let aside = new_aside(dir)?;
     let failed = |error| OpenError::Io(aside.clone(), error);
@@ -347,7 +346,7 @@ pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     Ok(aside)
 }
 
-/// Makes a folder for damaged files.
+/// Creates a quarantine directory for damaged files.
 pub(crate) fn new_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     let aside = (1..u32::MAX).map(|number| dir.join(format!("damaged-{number}"))).find(|path| !path.exists());
     let aside = aside.unwrap_or_else(|| dir.join("damaged"));
@@ -357,7 +356,7 @@ pub(crate) fn new_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     }
 }
 
-/// A run that cannot be read.
+/// An error in reading a run.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
     #[error("the log of the audit trail cannot be read")]
@@ -371,7 +370,7 @@ pub(crate) enum ReadError {
 }
 
 impl ReadError {
-    /// Tells whether the records are lost. Any other error may be gone at the next try.
+    /// Returns whether the records are permanently lost. Any other error may be transient.
     pub(crate) fn is_damage(&self) -> bool {
         match self {
             Self::Log(error) | Self::Archive(ArchiveError::Io(_, error)) => {
@@ -382,7 +381,7 @@ impl ReadError {
     }
 }
 
-/// Reads runs, some entries at once.
+/// Reads runs, fetching log entries in batches.
 pub(crate) struct Reader<'a> {
     store: &'a Store,
     entries: Vec<LogEntry>,
@@ -393,7 +392,7 @@ impl<'a> Reader<'a> {
         Self { store, entries: Vec::new() }
     }
 
-    /// Reads a run; `None` if it was deleted or moved meanwhile.
+    /// Reads a run. Returns `None` if it was concurrently deleted or moved.
     pub(crate) fn read(&mut self, slot: Slot, facts: &Facts) -> Result<Option<Run>, ReadError> {
         let run = match slot {
             Slot::Block { file, block } => self.store.archive.read(&self.store.terms.barrier, file, block)?,
@@ -409,19 +408,19 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads the first run of a node that has a record after that number; `None` if there is none.
+    /// Reads a node's first run that has a record after `sequence`, if there is one.
     pub(crate) fn after(&mut self, catalog: &Catalog, node: NodeId, sequence: u64) -> Result<Option<Run>, ReadError> {
         for _ in 0..TRIES {
             let Some((slot, facts)) = catalog.after(node, sequence) else { return Ok(None) };
             if let Some(run) = self.read(slot, &facts)? {
                 return Ok(Some(run));
             }
-            // It has just been moved to the archive, or deleted.
+            // The run was just archived or deleted, so look it up again.
         }
         Err(ReadError::Other)
     }
 
-    /// Does the same, and goes on after runs that are damaged. `pass` learns of each.
+    /// Like [`Self::after`], but skips damaged runs and reports each to `pass`.
     pub(crate) fn readable_after(
         &mut self,
         catalog: &Catalog,
@@ -439,24 +438,24 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads the run of an entry; `None` if it holds beginnings.
+    /// Reads the run in a log entry. Returns `None` for an intent entry.
     fn run(&mut self, index: Index) -> Result<Option<Run>, ReadError> {
         let store = self.store;
         let entry = self.entry(index)?;
         Ok(if intents::are_in(&entry.id) { None } else { Some(store.run(entry)?) })
     }
 
-    /// Reads an entry, with those around it.
+    /// Reads an entry and buffers its neighbours.
     fn entry(&mut self, index: Index) -> io::Result<&LogEntry> {
         let at = |entries: &[LogEntry]| entries.binary_search_by_key(&index, |entry| entry.id.index).ok();
         if at(&self.entries).is_none() {
             let from = index - index % ENTRIES_AT_ONCE;
             let together = self.store.log.read(from..from + ENTRIES_AT_ONCE, limits::LOG_READ_BYTES);
-            // One that is damaged must not hide the others.
+            // Ignore errors here, so that one damaged entry does not hide the others.
             self.entries = together.unwrap_or_default();
         }
         if at(&self.entries).is_none() {
-            // Those before it were too many bytes, or one of them cannot be read.
+            // The batch hit the size limit before this entry, or contains an unreadable one.
             self.entries = self.store.log.read(index..index + 1, limits::LOG_READ_BYTES)?;
         }
         let found = at(&self.entries).and_then(|at| self.entries.get(at));

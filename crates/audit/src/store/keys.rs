@@ -1,8 +1,8 @@
-//! The file of the terms that a node seals its trail under: its own ones, sealed by the cluster's barrier.
+//! The key file of a node's audit trail. The trail has its own key terms, which are wrapped with the cluster's barrier
+//! key.
 //!
-//! A trail is kept for months, and the cluster's terms may be retired sooner. So this file is written anew when the
-//! cluster has a newer term; nothing else has to be. It has the node's id as eight little-endian bytes, and the sealed
-//! terms.
+//! A trail is kept for months, but barrier terms may be retired sooner. When the cluster has a new barrier term, only
+//! this file has to be rewritten. It contains the node ID (little-endian `u64`) followed by the wrapped terms.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -14,10 +14,10 @@ use key_service::{Barrier, OpenError, record_term};
 use types::NodeId;
 
 const NEW_FILE: &str = "terms.new";
-/// Bytes of the file that are read: some thousand terms.
+/// Maximum file size accepted on read: a few thousand terms.
 const FILE_BYTES: u64 = 256 << 10;
 
-/// Terms of a node's own that cannot be had.
+/// An error in loading or storing the trail's keys.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TermsError {
     #[error("cannot use {}", .0.display())]
@@ -30,28 +30,28 @@ pub(crate) enum TermsError {
     Foreign(PathBuf),
 }
 
-/// The terms of a node's trail.
+/// The encryption keys of a node's trail.
 #[derive(Debug)]
 pub(crate) struct OwnTerms {
     dir: PathBuf,
     node: NodeId,
     cluster: Arc<Barrier>,
     pub(crate) barrier: Barrier,
-    /// Term of the cluster that the file is sealed under.
+    /// The cluster barrier term that wraps the key file.
     sealed_under: Mutex<u32>,
 }
 
 impl OwnTerms {
     pub(crate) const FILE: &str = "terms";
 
-    /// The node that a file is of.
+    /// Returns the node that owns the key file in `dir`.
     pub(crate) fn node(dir: &Path) -> Result<NodeId, TermsError> {
         let path = dir.join(Self::FILE);
         let found = read(&path).map_err(|error| TermsError::Io(path.clone(), error))?;
         found.map(|(node, _)| node).ok_or_else(|| TermsError::Io(path, io::ErrorKind::NotFound.into()))
     }
 
-    /// Opens the file, or makes it with a first term.
+    /// Opens the key file, or creates it with an initial term.
     pub(crate) fn open(dir: &Path, node: NodeId, cluster: Arc<Barrier>) -> Result<Self, TermsError> {
         let path = dir.join(Self::FILE);
         let failed = |error| TermsError::Io(path.clone(), error);
@@ -59,7 +59,7 @@ impl OwnTerms {
             Some((found, _)) if found != node => return Err(TermsError::Foreign(path)),
             Some((_, sealed)) => {
                 let barrier = cluster.open_own(&name(node), &sealed).map_err(|why| match why {
-                    // An older keyring was put back, and the cluster has yet to give this node the terms after it.
+                    // An older keyring was restored, and the cluster has not yet sent this node the later terms.
                     OpenError::UnknownTerm(term) if term > cluster.active_term() => {
                         TermsError::Awaited(path.clone(), term)
                     }
@@ -78,8 +78,8 @@ impl OwnTerms {
         Ok(Self { dir: dir.to_owned(), node, cluster, barrier, sealed_under })
     }
 
-    /// Seals the file under the cluster's newest term, with a new term for what comes, unless it is so already. Returns
-    /// the cluster's term that the file is sealed under.
+    /// Rewraps the key file under the cluster's active barrier term and adds a new trail key, unless the file is up to
+    /// date. Returns the barrier term that wraps the file.
     pub(crate) fn renew(&self) -> Result<u32, TermsError> {
         let mut sealed_under = self.sealed_under.lock().unwrap_or_else(PoisonError::into_inner);
         if *sealed_under < self.cluster.active_term() {
@@ -87,7 +87,7 @@ impl OwnTerms {
             let sealed = self.cluster.seal_own(&name(self.node), &next);
             let failed = |error| TermsError::Io(self.dir.join(Self::FILE), error);
             write(&self.dir, self.node, &sealed).map_err(failed)?;
-            // Only now, since nothing may be sealed under a term that could be lost.
+            // Adopt the new key only after it is durable: nothing may be encrypted under a key that could be lost.
             self.barrier.adopt(&next);
             *sealed_under = record_term(&sealed).unwrap_or(0);
             tracing::info!(barrier_term = *sealed_under, "the terms of the audit trail are sealed anew");
@@ -111,7 +111,7 @@ fn read(path: &Path) -> io::Result<Option<(NodeId, Vec<u8>)>> {
     Ok(Some((NodeId(u64::from_le_bytes(*node)), sealed.to_vec())))
 }
 
-/// Replaces the file, durably.
+/// Durably replaces the key file.
 fn write(dir: &Path, node: NodeId, sealed: &[u8]) -> io::Result<()> {
     replace(dir, NEW_FILE, OwnTerms::FILE, |file| {
         file.write_all(&name(node))?;
@@ -119,7 +119,7 @@ fn write(dir: &Path, node: NodeId, sealed: &[u8]) -> io::Result<()> {
     })
 }
 
-/// Writes a file under a new name, and gives it its own once it is durable.
+/// Writes and syncs the temporary file `new`, then atomically renames it to `name`.
 pub(crate) fn replace(
     dir: &Path,
     new: &str,
@@ -133,7 +133,7 @@ pub(crate) fn replace(
         file.sync_all()
     });
     if let Err(error) = written {
-        // A part of it would take space from others.
+        // Free the disk space used by the partial file.
         let _gone = fs::remove_file(&new);
         return Err(error);
     }

@@ -1,8 +1,8 @@
-//! Runs: records of one node that follow each other, as they are chained and sealed.
+//! Runs: consecutive records of one node, the unit of hash chaining and encryption.
 //!
-//! A record is a *frame*: its length as four little-endian bytes, and its message. The chain of a node goes from frame to
-//! frame: `hash(n) = SHA-256(hash(n-1) | frame n)`. A run is the hash before its first frame, and the frames; so each run
-//! can be checked on its own, and continues the one before it.
+//! A record is stored as a *frame*: its length (little-endian `u32`) followed by its protobuf message. A node's frames
+//! form a hash chain: `hash(n) = SHA-256(hash(n-1) | frame n)`. A run consists of the hash before its first frame,
+//! followed by the frames. Each run can therefore be checked on its own and linked to its predecessor.
 
 use bytes::Bytes;
 use key_service::{Barrier, OpenError, SealedKind};
@@ -14,25 +14,25 @@ use crate::record::encode;
 use crate::record::{Record, Value};
 use crate::replication::compressed_run::Packed;
 
-/// Bytes of frames after which a run ends.
+/// Size at which a run is full.
 pub(crate) const RUN_BYTES: usize = 64 << 10;
-/// Bytes of one record. Members of the request and the answer are left out of a longer one.
+/// Maximum encoded size of a record. Larger records are truncated by dropping response and request fields.
 pub(crate) const RECORD_BYTES: usize = 64 << 10;
-/// Objects of a record that had to be made shorter.
+/// Number of resources kept in a truncated record.
 const OBJECTS_KEPT: usize = 8;
 const LENGTH_BYTES: usize = 4;
 pub(crate) const HASH_BYTES: usize = 32;
-/// Tag of the first field of a record, its time.
+/// Protobuf tag of a record's first field, the timestamp.
 const TIME_TAG: u8 = 0x08;
-/// A new chain begins at the number of seconds since the epoch, times this.
+/// A new chain starts at the Unix time in seconds multiplied by this factor.
 const NUMBERS_PER_SECOND: u64 = 1 << 20;
 
-/// End of a node's chain: the number of its last record, and the hash over all of it.
+/// The head of a node's hash chain.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Head {
-    /// Number of the record.
+    /// Sequence number of the last record.
     pub sequence: u64,
-    /// Hash of the record and, by that, of all before it.
+    /// Chain hash, which covers the last record and all earlier ones.
     pub hash: [u8; HASH_BYTES],
 }
 
@@ -43,30 +43,31 @@ impl std::fmt::Debug for Head {
 }
 
 impl Head {
-    /// The head of a chain whose first record has the next number.
+    /// Returns the head of an empty chain whose first record will be `sequence + 1`.
     pub(crate) const fn before_first(sequence: u64) -> Self {
         Self { sequence, hash: [0; HASH_BYTES] }
     }
 
-    /// Returns the head of a new chain, whose numbers are higher than any that were used before `now` or after `known`.
+    /// Returns the head of a new chain. Its sequence numbers exceed any that were used before `now` or that followed
+    /// `known`.
     pub(crate) fn new_chain(now: Timestamp, known: Option<Self>) -> Self {
         let known = known.map_or(0, |head| head.sequence + NUMBERS_PER_SECOND);
         Self::before_first((now.as_millis() / 1_000).saturating_mul(NUMBERS_PER_SECOND).max(known))
     }
 
-    /// Tells whether the next record is the first one of a chain.
+    /// Returns whether the next record starts a chain.
     pub(crate) fn begins_chain(self) -> bool {
         self.hash == [0; HASH_BYTES]
     }
 
-    /// The head after one more frame.
+    /// Returns the head after appending `frame`.
     pub(crate) fn after(self, frame: &[u8]) -> Self {
         let hash = Sha256::new().chain_update(self.hash).chain_update(frame).finalize().into();
         Self { sequence: self.sequence + 1, hash }
     }
 }
 
-/// Appends a record as a frame. One that is too long loses members, and says so.
+/// Appends a record as a frame. An oversized record is truncated and marked as `omitted`.
 pub(crate) fn push_record(frames: &mut Vec<u8>, record: &Record) {
     let start = frames.len();
     if push_frame(frames, |bytes| encode::record(bytes, record)) <= RECORD_BYTES {
@@ -77,13 +78,13 @@ pub(crate) fn push_record(frames: &mut Vec<u8>, record: &Record) {
     frames.truncate(start);
     if push_frame(frames, |bytes| encode::record(bytes, &short)) > RECORD_BYTES {
         frames.truncate(start);
-        // The texts that are left have bounds of their own.
+        // The remaining strings have their own size limits.
         short.parameters.clear();
         push_frame(frames, |bytes| encode::record(bytes, &short));
     }
 }
 
-/// Appends a frame, whose message `write` appends. Returns the bytes of the message.
+/// Appends a frame whose message is produced by `write`. Returns the message length.
 pub(crate) fn push_frame(frames: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) -> usize {
     frames.extend_from_slice(&[0; LENGTH_BYTES]);
     let start = frames.len();
@@ -100,7 +101,7 @@ fn shortened(record: &Record) -> Record {
     short
 }
 
-/// The frames in `bytes`, each with its length in front. Bytes that are no frame end them.
+/// Iterates over the frames in `bytes`, including their length prefixes. Stops at the first incomplete frame.
 pub(crate) fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let length = u32::from_le_bytes(*bytes.first_chunk::<LENGTH_BYTES>()?);
@@ -111,7 +112,7 @@ pub(crate) fn frames(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Cuts frames into pieces, each of which ends with the frame that brings it to [`RUN_BYTES`].
+/// Splits frames into chunks. Each chunk ends with the frame that brings it to [`RUN_BYTES`].
 pub(crate) fn pieces(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let mut end = 0;
@@ -127,24 +128,24 @@ pub(crate) fn pieces(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The message in a frame.
+/// Strips the length prefix from a frame.
 pub(crate) fn message(frame: &[u8]) -> &[u8] {
     frame.get(LENGTH_BYTES..).unwrap_or_default()
 }
 
-/// Time of the record in a message, without reading the rest of it.
+/// Returns the timestamp of an encoded record without decoding the rest.
 pub(crate) fn time(message: &[u8]) -> Timestamp {
-    // A time of zero is not written.
+    // Protobuf omits a zero timestamp.
     let [TIME_TAG, rest @ ..] = message else { return Timestamp::ZERO };
     let mut rest = rest;
     Timestamp::from_millis(prost::encoding::decode_varint(&mut rest).unwrap_or(0))
 }
 
-/// Facts about a run that are known without opening it.
+/// The metadata of a run, available without decrypting it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Facts {
     pub(crate) node: NodeId,
-    /// Number of its first record.
+    /// Sequence number of the first record.
     pub(crate) first: u64,
     pub(crate) count: u64,
     pub(crate) earliest: Timestamp,
@@ -152,7 +153,7 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    /// The facts of this run and the one behind it, as if they were one.
+    /// Returns the combined summary of this run and the one that follows it.
     pub(crate) fn with(self, next: &Self) -> Self {
         Self {
             count: self.count + next.count,
@@ -162,21 +163,21 @@ impl Facts {
         }
     }
 
-    /// Number of the last record.
+    /// Returns the sequence number of the last record.
     pub(crate) const fn last(&self) -> u64 {
         self.first + self.count.saturating_sub(1)
     }
 }
 
-/// A run in the clear.
+/// A plaintext run.
 pub(crate) struct Run {
     pub(crate) facts: Facts,
-    /// Hash before the first frame, and the frames. They hold no secret, and so they are not wiped.
+    /// The hash before the first frame, followed by the frames. Not zeroized, because records contain no secrets.
     bytes: Vec<u8>,
 }
 
 impl Run {
-    /// Reads a run whose first record has a number.
+    /// Parses a run that starts at sequence number `first`.
     pub(crate) fn parse(node: NodeId, first: u64, bytes: Vec<u8>) -> Result<Self, Damaged> {
         let frames_bytes = bytes.get(HASH_BYTES..).ok_or(Damaged::Malformed)?;
         let (mut count, mut length) = (0, 0);
@@ -192,7 +193,7 @@ impl Run {
         Ok(Self { facts: Facts { node, first, count, earliest, latest }, bytes })
     }
 
-    /// Cuts frames into runs that follow `head`, with the head after each.
+    /// Splits frames into runs that continue the chain at `head`. Returns each run with the head after it.
     pub(crate) fn cut(node: NodeId, mut head: Head, all: &[u8]) -> Vec<(Self, Head)> {
         let mut runs = Vec::with_capacity(all.len() / RUN_BYTES + 1);
         for piece in pieces(all) {
@@ -203,7 +204,7 @@ impl Run {
         runs
     }
 
-    /// The bytes of a run that follows `head`.
+    /// Serializes a run that continues the chain at `head`.
     pub(crate) fn bytes_of(head: Head, frames: &[u8]) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HASH_BYTES + frames.len());
         bytes.extend_from_slice(&head.hash);
@@ -211,45 +212,45 @@ impl Run {
         bytes
     }
 
-    /// Head of the chain before the run, as the run has it.
+    /// Returns the preceding chain head, as stored in the run.
     pub(crate) fn before(&self) -> Head {
         Head { sequence: self.facts.first - 1, hash: self.bytes.first_chunk().copied().unwrap_or_default() }
     }
 
-    /// Head of the chain after the run.
+    /// Computes the chain head after the run.
     pub(crate) fn after(&self) -> Head {
         frames(self.frame_bytes()).fold(self.before(), Head::after)
     }
 
-    /// Hash before the first frame, and the frames.
+    /// Returns the serialized run: the preceding hash, followed by the frames.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// The frames, one after the other.
+    /// Returns the concatenated frames.
     pub(crate) fn frame_bytes(&self) -> &[u8] {
         self.bytes.get(HASH_BYTES..).unwrap_or_default()
     }
 
-    /// The frames with their numbers.
+    /// Iterates over the frames with their sequence numbers.
     pub(crate) fn frames(&self) -> impl Iterator<Item = (u64, &[u8])> {
         (self.facts.first..).zip(frames(self.frame_bytes()))
     }
 
-    /// Opens a run that was sealed for its place, and unpacks it if it is packed.
+    /// Decrypts a run, and decompresses it if it is packed.
     pub(crate) fn open(barrier: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<Self, Damaged> {
         let bytes = open(barrier, node, first, sealed)?;
         if Packed::is_in(&bytes) { Packed::read(node, first, bytes)?.unpack() } else { Self::parse(node, first, bytes) }
     }
 
-    /// The entry of the log for the run.
+    /// Encrypts the run as a log entry.
     pub(crate) fn entry(&self, barrier: &Barrier, index: u64) -> LogEntry {
-        // The number of the first record takes the place of Raft's term: it is known without opening the entry.
+        // The Raft term field holds the first sequence number, so that it is known without decrypting the entry.
         let id = LogId { term: self.facts.first, leader: self.facts.node, index };
         LogEntry { id, payload: Payload::Command(self.seal(barrier)) }
     }
 
-    /// Seals the run for its place.
+    /// Encrypts the run, bound to its position in the chain.
     pub(crate) fn seal(&self, barrier: &Barrier) -> Bytes {
         barrier.seal(SealedKind::AuditRun, &place(self.facts.node, self.facts.first), &self.bytes).into()
     }
@@ -261,7 +262,7 @@ impl std::fmt::Debug for Run {
     }
 }
 
-/// Fault of a run that was read.
+/// The reason why a stored run is unreadable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Damaged {
     #[error("records cannot be opened")]
@@ -272,12 +273,12 @@ pub(crate) enum Damaged {
     Packed,
 }
 
-/// Opens the bytes of a run, packed or not, that were sealed for its place.
+/// Decrypts the bytes of a plain or packed run.
 pub(crate) fn open(barrier: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<Vec<u8>, Damaged> {
     Ok(std::mem::take(&mut *barrier.open(SealedKind::AuditRun, &place(node, first), sealed)?))
 }
 
-/// Place of a run, to which its ciphertext is bound.
+/// Returns the associated data that binds a ciphertext to its position in a node's chain.
 pub(crate) fn place(node: NodeId, first: u64) -> [u8; 16] {
     let mut place = [0; 16];
     place[..8].copy_from_slice(&node.0.to_le_bytes());

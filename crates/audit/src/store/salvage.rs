@@ -1,10 +1,10 @@
-//! The rescue of a damaged log: every entry that can still be read goes into a new one.
+//! Recovery of a damaged audit log by copying every readable entry into a new log.
 //!
-//! Entries keep their indexes, since the archive names the one that it ends before. A blank stands for each that is
-//! lost. The last records may be among those, and other nodes may have them. So the new log ends with a new chain,
-//! whose first record tells of the gap.
+//! Entries keep their indexes, because the archive refers to the index at which it ends. Lost entries are replaced with
+//! blanks. The newest records may be among those lost, and peers may have copies of them, so the new log ends by
+//! starting a new chain whose first record reports the gap.
 //!
-//! The new log is made beside the damaged one, and is put into its place when it is whole.
+//! The new log is built next to the damaged one and replaces it once complete.
 
 use std::fs::{self, File};
 use std::io;
@@ -23,13 +23,13 @@ use crate::store::keys::OwnTerms;
 use crate::store::run::{Head, Run, push_record};
 use crate::write::intents::{self, Unfinished};
 
-/// Folder of the new log until it is whole.
+/// Directory of the new log until it is complete.
 const RESCUED: &str = "rescued";
-/// Entries that may be missing between two others. More are the sign of an index that is wrong.
+/// Maximum gap between two entry indexes. A larger gap indicates a corrupt index.
 const MOST_MISSING: Index = 1 << 20;
 
-/// Puts a new log into the place of the one in `dir`, which nobody has open. `end` gives the head of the new chain, and
-/// the record that so many are missing. Returns the folder where the damaged log is kept.
+/// Replaces the log in `dir`, which must not be open, with its readable entries. `end` maps the number of missing
+/// records to the head of the new chain and its gap record. Returns the directory where the damaged log is quarantined.
 pub(crate) fn rescue(
     dir: &Path,
     node: NodeId,
@@ -56,7 +56,7 @@ pub(crate) fn rescue(
         new.finish(end).map_err(OpenError::Read)
     };
     if let Err(error) = copied() {
-        // A part of it would take space from others.
+        // Free the disk space used by the partial log.
         let _gone = remove(&rescued);
         return Err(error);
     }
@@ -66,7 +66,8 @@ pub(crate) fn rescue(
     Ok(aside)
 }
 
-/// Gives a log that was rescued its name, if a crash came before. It is whole, since the damaged one is gone.
+/// Renames a recovered log into place, also after a crash. The log is known to be complete once the damaged one is
+/// gone.
 pub(crate) fn put_into_place(dir: &Path) -> io::Result<()> {
     let (log, rescued) = (dir.join(LOG), dir.join(RESCUED));
     if log.exists() || !rescued.exists() {
@@ -88,20 +89,20 @@ fn remove(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// The new log while it is filled.
+/// The new log under construction.
 struct NewLog<'a> {
     log: SegmentLog,
     barrier: &'a Barrier,
-    /// Records that the trail has so far.
+    /// The runs recovered so far.
     catalog: &'a Catalog,
     node: NodeId,
     next: Index,
-    /// Records that are missing so far.
+    /// Number of records found missing so far.
     missing: u64,
 }
 
 impl NewLog<'_> {
-    /// Takes an entry, unless the archive has it or it is damaged.
+    /// Copies an entry, unless it is already archived or is damaged.
     fn take(&mut self, entry: LogEntry) {
         let index = entry.id.index;
         if !(self.next..self.next.saturating_add(MOST_MISSING)).contains(&index) || !self.is_good(&entry) {
@@ -130,7 +131,7 @@ impl NewLog<'_> {
 
     fn push(&mut self, entry: LogEntry) {
         self.next = entry.id.index + 1;
-        // An error shows at the end: after one, every later change fails.
+        // Errors surface at the final sync, because every write after a failure also fails.
         self.log.append(vec![entry], Box::new(|_| {}));
     }
 

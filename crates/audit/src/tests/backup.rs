@@ -1,4 +1,4 @@
-//! A backup and a restore keep the records, and verification tells a known gap from missing records.
+//! Tests that backup and restore preserve records, and that verification distinguishes known gaps from missing records.
 
 use std::collections::BTreeSet;
 
@@ -79,7 +79,7 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
     let forged = Anchor { head: Head { hash: [1; 32], ..backed_up.head }, ..backed_up };
     assert!(matches!(faults(&restored, &[forged])[..], [(_, _, false)]), "a gap does not excuse tampering");
 
-    // The disk of the lost node turns up.
+    // The lost node's disk is recovered.
     drop(trail);
     let parcels = joining.open_former(&home.audit()).unwrap().parcels_after(&joining.ends(), true).unwrap();
     joining.take(&parcels).unwrap().durable().await.unwrap();

@@ -1,4 +1,4 @@
-//! The trail on disk: what it promises across reopening, damage and lost disks.
+//! Tests of the on-disk trail's guarantees across restarts, corruption and disk loss.
 
 mod backup;
 mod retention;
@@ -22,10 +22,10 @@ use crate::{
 };
 
 const SEGMENT_BYTES: u64 = 256 << 10;
-/// Time for what the keeper does by itself.
+/// Timeout for background maintenance.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A directory in memory where there is one, and the cluster of its node.
+/// A node's temporary directory, in memory where possible, and its cluster's barrier.
 struct Home {
     dir: TempDir,
     cluster: Arc<Barrier>,
@@ -44,7 +44,7 @@ impl Home {
         Self { dir, cluster, node: NodeId(3), log_bytes: u64::MAX, archive_bytes: u64::MAX, now }
     }
 
-    /// The home of another node of the same cluster.
+    /// Returns a fixture for another node of the same cluster.
     fn of_peer(&self) -> Self {
         Self { cluster: Arc::clone(&self.cluster), node: NodeId(4), ..Self::new() }
     }
@@ -93,7 +93,7 @@ async fn add(trail: &impl Trail, records: impl IntoIterator<Item = Record>) {
     }
 }
 
-/// Waits until `look` has something.
+/// Polls `look` until it returns a value.
 async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
     let began = Instant::now();
     loop {
@@ -143,7 +143,7 @@ async fn records_of_many_requests_share_their_syncs() {
         tokio::spawn(async move {
             for number in 0..READS {
                 under_way.fetch_add(1, Ordering::Relaxed);
-                // Others begin meanwhile, as they do while a request is served.
+                // Let other requests start, as they would while this one is served.
                 tokio::task::yield_now().await;
                 let ticket = trail.add(read(number * CLIENTS + client));
                 under_way.fetch_sub(1, Ordering::Relaxed);
@@ -207,7 +207,7 @@ async fn figures_count_the_own_records() {
 async fn searches_find_what_a_look_at_every_record_finds() {
     let (home, model) = (Home::new(), MemoryTrail::default());
     let trail = home.open();
-    // Times that come twice, and some that go back.
+    // Timestamps repeat and sometimes go backwards.
     for number in 0..300_u64 {
         let mut record = read(number / 2 * 7 % 150);
         record.actor.name = Some(format!("user-{}", number % 7));
@@ -307,7 +307,7 @@ async fn a_node_that_lost_its_disk_refuses_and_goes_on_when_it_has_one() {
     let home = Home::new();
     let trail = home.open();
     add(&trail, [read(1)]).await;
-    // The next segment cannot be made.
+    // Make creation of the next segment fail.
     fs::remove_dir_all(home.audit()).unwrap();
     fs::write(home.audit(), "").unwrap();
     let why = until("the log goes on without its directory", async || trail.add(read(2)).durable().await.err()).await;
@@ -323,14 +323,14 @@ async fn a_node_that_lost_its_disk_refuses_and_goes_on_when_it_has_one() {
     assert!(gap.await.count >= 2);
 }
 
-/// The chain of a trail that has records of one node.
+/// Verifies a single-node trail and returns its chain.
 fn only_chain(trail: &NodeTrail, anchors: &[Anchor]) -> TrailChain {
     let mut chains = trail.verify(anchors).unwrap();
     assert_eq!(chains.len(), 1);
     chains.remove(0)
 }
 
-/// Records as they come: each has an id that was drawn, so that nothing is compressed which is not alike.
+/// Returns realistic records with random request IDs, so that they do not compress unrealistically well.
 fn requests(times: std::ops::Range<u64>) -> Vec<Record> {
     let request = |time| Record { request_id: uuid::Uuid::new_v4().to_string(), ..read(time) };
     times.map(request).collect()
@@ -362,7 +362,7 @@ async fn older_records_are_compressed_and_still_found() {
         assert_eq!(count, 3_000, "the last page has the rest");
         let chain = only_chain(&trail, &[]);
         assert_eq!((chain.last - chain.first, chain.fault.as_ref()), (3_999, None));
-        // Once more after a start.
+        // Repeat after a restart.
         drop(trail);
         trail = home.open();
     }
@@ -371,23 +371,23 @@ async fn older_records_are_compressed_and_still_found() {
     assert!(archived >= 1_000 && each <= 40, "{each} bytes for each of {archived} records");
 }
 
-/// A record that is long, so that few of them fill a log.
+/// Returns a large record, so that a few fill a log.
 fn long(time: u64) -> Record {
     Record { user_agent: Some("x".repeat(4_000)), ..read(time) }
 }
 
-/// Adds long records, a few at a time.
+/// Adds large records in small batches.
 async fn add_long(trail: &NodeTrail, times: std::ops::Range<u64>) {
     for times in times.collect::<Vec<_>>().chunks(50) {
         add(trail, times.iter().copied().map(long)).await;
     }
 }
 
-/// Changes one of the first fifty long records on the disk.
+/// Corrupts one of the first 50 large records on disk.
 fn damage_log(home: &Home) {
     let segment = home.audit().join("log").join("0000000001.log");
     let file = fs::File::options().read(true).write(true).open(segment).unwrap();
-    // In the middle of a sector, whose own checksum is not looked at by a read.
+    // Flip a byte mid-sector. Reads do not check the sector's own checksum.
     let (at, mut byte) = (SEGMENT_BYTES / 2 + 100, [0]);
     file.read_exact_at(&mut byte, at).unwrap();
     file.write_all_at(&[!byte[0]], at).unwrap();
@@ -397,7 +397,7 @@ fn damage_log(home: &Home) {
 async fn a_damaged_entry_is_set_aside_and_the_log_goes_on_to_the_archive() {
     let home = Home { log_bytes: 7 << 20, ..Home::new() };
     let trail = home.open();
-    // More than is kept in memory, and less than is archived.
+    // Enough to overflow the cache, but not to trigger archiving.
     add_long(&trail, 0..1_500).await;
     damage_log(&home);
     add_long(&trail, 1_500..2_000).await;
@@ -434,7 +434,7 @@ async fn a_start_loses_only_the_damaged_entry_of_a_log_and_tells_of_it_once() {
     assert!(!home.audit().join("damaged-2").exists());
 }
 
-/// Writes down that requests have begun.
+/// Logs an intent for each request.
 async fn begin(trail: &NodeTrail, requests: impl IntoIterator<Item = Record>) {
     let tickets: Vec<_> = requests.into_iter().map(|request| trail.begin(&request).unwrap()).collect();
     for ticket in tickets {
@@ -442,7 +442,7 @@ async fn begin(trail: &NodeTrail, requests: impl IntoIterator<Item = Record>) {
     }
 }
 
-/// Adds the record of a request whose beginning was in an earlier batch.
+/// Adds the final record of a request whose intent was in an earlier batch.
 fn end(trail: &NodeTrail, record: &Record) -> Ticket {
     trail.end(record, &Ticket::ended(Ok(())))
 }
@@ -495,7 +495,7 @@ async fn beginnings_with_many_bytes_are_written_while_a_disk_is_slow() {
     let home = Home::new();
     let trail = home.open();
     trail.write_beginnings(|| true);
-    // All of them wait together, and are more than an entry or a segment of the log takes.
+    // These share one batch, which exceeds the size of a log entry and of a segment.
     begin(&trail, (0..200).map(long)).await;
     for time in 0..199 {
         drop(end(&trail, &long(time)));
@@ -560,7 +560,7 @@ async fn the_log_is_free_of_beginnings_when_the_level_is_taken_back() {
     assert!(trail.logs_beginnings());
     is_allowed.store(false, Ordering::Relaxed);
     assert!(trail.begin(&read(2)).is_none());
-    // The archive waits for the end of the last beginning.
+    // Archiving waits for the last intent to be resolved.
     let (forgotten, ()) = tokio::join!(trail.forget_beginnings(), async { drop(end(&trail, &read(1))) });
     forgotten.unwrap();
     add(&trail, [read(2)]).await;
@@ -587,7 +587,7 @@ async fn sinks_get_all_records_but_the_damaged_ones() {
     assert!(times.is_sorted_by(|one, next| one < next), "each record comes once, in order");
 }
 
-/// Brings `to` what it lacks of `from`, as peers do.
+/// Replicates the missing records from `from` to `to`, as peers do.
 async fn copy(from: &NodeTrail, to: &NodeTrail) {
     loop {
         let parcels = from.parcels_after(&to.ends(), to.keeps_packed()).unwrap();
@@ -603,11 +603,11 @@ async fn each_node_has_the_records_of_all() {
     let home = Home { log_bytes: 1 << 20, ..Home::new() };
     let peer = home.of_peer();
     let (one, other) = (home.open(), peer.open());
-    // Copies stay packed.
+    // This also lets copies be stored compressed.
     one.write_beginnings(|| true);
     other.write_beginnings(|| true);
     for round in 0..8 {
-        // Some of them come out of the archive.
+        // Some of these are replicated from the archive.
         for some in requests(round * 1_000..round * 1_000 + 500).chunks(50) {
             add(&one, some.to_vec()).await;
         }
@@ -625,7 +625,7 @@ async fn each_node_has_the_records_of_all() {
     let ids = async |trail: &NodeTrail| trail.find(&all()).await.unwrap().records[9].event_id.clone();
     assert_eq!(ids(&one).await, ids(&other).await);
 
-    // A node that joins learns of one that is gone.
+    // A joining node receives the records of a departed one.
     drop(one);
     let third = Home { node: NodeId(5), ..home.of_peer() };
     let third = third.open();
@@ -666,7 +666,7 @@ async fn expired_records_are_not_given_to_peers() {
     assert_eq!(one.ends(), other.ends());
 }
 
-/// The anchors that the cluster would have of a trail now.
+/// Returns the anchor that the cluster would currently hold for a trail.
 fn anchor(trail: &NodeTrail) -> Anchor {
     Anchor { node: trail.node(), head: trail.head().unwrap(), time: Timestamp::ZERO }
 }
@@ -686,7 +686,7 @@ async fn a_trail_that_was_changed_contradicts_its_anchors_and_its_copies() {
     let good = only_chain(&trail, &anchors);
     assert_eq!((good.first, good.last, good.anchors, good.fault.as_ref()), (first, first + 19, 2, None));
 
-    // Somebody with all keys of the node writes its history anew, without one record.
+    // An attacker with all of the node's keys rewrites its history, omitting one record.
     let faked = forged.open();
     add(&faked, (0..21).filter(|number| *number != 13).map(read)).await;
     let bad = only_chain(&faked, &anchors);
@@ -695,7 +695,7 @@ async fn a_trail_that_was_changed_contradicts_its_anchors_and_its_copies() {
     let moved = Anchor { head: Head { sequence: first + 3, ..anchors[0].head }, ..anchors[0] };
     assert_eq!(only_chain(&faked, &[moved]).fault.unwrap().sequence, first);
 
-    // A copy from before the last records.
+    // A copy taken before the last records were written.
     drop(trail);
     let older = Home { cluster: Arc::clone(&home.cluster), ..Home::new() };
     let trail = older.open();
@@ -707,7 +707,7 @@ async fn a_trail_that_was_changed_contradicts_its_anchors_and_its_copies() {
     let fault = chains[0].fault.as_ref().unwrap();
     assert_eq!((fault.sequence, fault.what.as_str()), (first + 10, "records are missing at the end"));
 
-    // The peer has the beginning of the true one.
+    // The peer has a prefix of the genuine trail.
     let early = Home { cluster: Arc::clone(&home.cluster), ..Home::new() };
     let early = early.open();
     add(&early, (1..21).map(read)).await;

@@ -1,4 +1,4 @@
-//! A full trail evicts only the records of whoever fills it, and reports that.
+//! Tests that a full trail evicts only the records of the owner that fills it, and reports the eviction.
 
 use types::AccountId;
 
@@ -8,7 +8,7 @@ use crate::{Actor, ActorKind, Failure};
 
 const CAPACITY: u64 = 256 << 10;
 const ROUNDS: u64 = 8;
-/// Records of a flood in each round. Together they take three times the capacity.
+/// Flood records per round. All rounds together take three times the capacity.
 const FLOOD: u64 = 100;
 
 fn home() -> Home {
@@ -145,7 +145,7 @@ async fn eviction_is_reported_until_the_records_would_have_expired() {
     assert!(only_chain(&trail, &[forged]).fault.unwrap().what.contains("anchored"), "tampering is still found");
     drop(trail);
 
-    // Without capacity, expired files are deleted at once.
+    // With zero capacity, expired files are deleted immediately.
     (home.now, home.archive_bytes) = (|| Timestamp::from_millis(1_000_000).plus_days(91), 0);
     let trail = home.open();
     trail.settle().await;

@@ -1,11 +1,11 @@
-//! Beginnings that another member holds.
+//! Tests of intents that are held by a witness.
 
 use std::task::{Context, Waker};
 
 use super::*;
 use crate::write::group_commit::REQUEST_TIME;
 
-/// Time after which a note is left over, and its requests may still end.
+/// Long enough for a note to become stale, but not for its requests to time out.
 const SOON: Duration = Duration::from_secs(2);
 
 /// A node and its witness.
@@ -25,7 +25,7 @@ impl Pair {
         Self { homes: [home, peer], node, witness }
     }
 
-    /// Begins requests. Nothing takes them to the disk, since the node has no other work.
+    /// Adds intents. They are not flushed, because the node is otherwise idle.
     fn begin(&self, times: impl IntoIterator<Item = u64>) -> Vec<Ticket> {
         times.into_iter().map(|time| self.node.begin(&read(time)).unwrap()).collect()
     }
@@ -37,7 +37,7 @@ impl Pair {
         note
     }
 
-    /// The requests that the witness would record in the end.
+    /// Returns the requests that the witness would eventually record.
     fn witnessed(&self) -> Vec<Record> {
         self.witness.look_at_notes_after(REQUEST_TIME);
         self.witness.take_unfinished()
@@ -101,13 +101,13 @@ async fn a_witness_forgets_what_the_disk_of_the_node_has_and_not_what_an_earlier
     let mut pair = Pair::new();
     pair.begin(1..=1);
     pair.send_note();
-    // The same node, with nothing of its first start.
+    // Restart the node without any state from its first run.
     let home = Home { cluster: Arc::clone(&pair.homes[0].cluster), ..Home::new() };
     pair.node = home.open();
     pair.node.write_beginnings(|| true);
     pair.begin(2..=2);
     pair.send_note();
-    // The second batch goes to the log after the end of the first one is known.
+    // The second batch is submitted only after the first has completed.
     pair.node.flush().durable().await.unwrap();
     add(&pair.node, [read(9)]).await;
     pair.witness.witness(pair.node.node(), &pair.node.empty_note());

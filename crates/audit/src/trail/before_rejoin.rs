@@ -13,7 +13,7 @@ use crate::replication::recent_runs::RecentRuns;
 use crate::store::catalog::Catalog;
 use crate::store::files::Store;
 
-/// A trail that no node writes any more. It provides records as a peer does.
+/// A trail that is no longer written to. It serves records as a peer does.
 #[derive(Debug)]
 pub struct FormerTrail {
     node: NodeId,
@@ -36,10 +36,11 @@ impl FormerTrail {
         self.node
     }
 
-    /// Returns the next unexpired records after the `known` ones, or none if there are no more. It blocks.
+    /// Returns the next unexpired records after the `known` ones, or an empty list if there are no more. Blocks on disk
+    /// I/O.
     ///
     /// # Errors
-    /// Records after the known ones exist but cannot be read.
+    /// Fails if later records exist but cannot be read.
     pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<Parcel>> {
         let (made, recent) = (RecentParcels::default(), RecentRuns::default());
         let (store, catalog) = (&self.store, &self.catalog);

@@ -1,4 +1,4 @@
-//! A trail in memory, for tests.
+//! An in-memory audit trail for tests.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
@@ -9,17 +9,17 @@ use crate::record::Record;
 use crate::search::query::{Located, Page, Place, Search};
 use crate::trail::{Ticket, Trail, TrailFuture, Unavailable};
 
-/// Records that are kept; the oldest make room for new ones.
+/// Maximum number of records. The oldest are dropped first.
 const KEPT: usize = 4_096;
 
-/// A trail that forgets everything with the process.
+/// A trail that is not persisted.
 #[derive(Debug, Default)]
 pub struct MemoryTrail {
     records: Mutex<VecDeque<Located>>,
 }
 
 impl MemoryTrail {
-    /// All records, oldest first.
+    /// Returns all records, oldest first.
     pub fn records(&self) -> Vec<Located> {
         self.records.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
     }

@@ -1,4 +1,4 @@
-//! The port to the trail: records go in, and are found again.
+//! The [`Trail`] trait, through which the service adds and searches audit records.
 
 pub(crate) mod before_rejoin;
 pub(crate) mod memory;
@@ -19,11 +19,10 @@ use crate::search::query::{Located, Page, Search};
 use crate::write::completion::{Fate, Promise};
 use crate::write::group_commit::Committer;
 
-/// Time for which the beginning of a request stays in the log at least. An answer that comes later waits for the record
-/// of its end.
+/// Minimum time for which an intent stays in the log. A response that takes longer must wait for its final record.
 pub const BEGINNING_TIME: Duration = Duration::from_millis(500);
 
-/// Reason why a node can record nothing. It answers no request then whose record must be durable.
+/// The reason why a node cannot write audit records. The node then rejects requests whose records must be durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unavailable(pub String);
 
@@ -35,76 +34,67 @@ impl fmt::Display for Unavailable {
 
 impl std::error::Error for Unavailable {}
 
-/// Answer of the trail to a search.
+/// The future returned by asynchronous [`Trail`] methods.
 pub type TrailFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Unavailable>> + Send + 'a>>;
 
 /// The audit trail of a node.
 pub trait Trail: Send + Sync {
-    /// Tells whether records can be taken now. A change that could not be recorded is refused before it is made.
-    ///
-    /// # Errors
-    /// The reason why none can be taken.
+    /// Checks that records are currently accepted, so that a change that could not be recorded is rejected before it is
+    /// made.
     fn ready(&self) -> Result<(), Unavailable> {
         Ok(())
     }
 
-    /// Adds a record. Records keep the order in which they are added.
+    /// Adds a record. Records are stored in the order in which they are added.
     fn add(&self, record: Record) -> Ticket;
 
-    /// Tells whether requests are written down when they begin.
+    /// Returns whether an intent is logged when a request starts.
     fn has_beginnings(&self) -> bool {
         false
     }
 
-    /// Writes down that a request has begun, so that its answer need not wait for the record of its end. That record
-    /// comes by [`Self::end`], or [`Self::withdraw`] tells that none will. `None` from a trail without beginnings.
+    /// Logs an intent for a request, so that its response need not wait for the final record. The caller must follow up
+    /// with [`Self::end`] or [`Self::withdraw`]. Returns `None` if intents are disabled.
     fn begin(&self, _beginning: &Record) -> Option<Ticket> {
         None
     }
 
-    /// Adds the record of a request that had begun, and had got that ticket then.
+    /// Adds the final record of a request, given the ticket of its intent.
     fn end(&self, record: &Record, _beginning: &Ticket) -> Ticket {
         self.add(record.clone())
     }
 
-    /// Takes back the beginning of a request that gets no record of its own.
+    /// Withdraws the intent of a request that will not get its own record.
     fn withdraw(&self, _request_id: &str) {}
 
-    /// Writes what has begun without waiting for more.
+    /// Writes pending intents without waiting for more.
     fn hasten(&self) {}
 
-    /// Takes the beginnings of requests whose ends were not recorded: the process or the disk of the node has failed
-    /// before.
+    /// Takes the intents whose final records were never written, because a process or disk failed first.
     fn take_unfinished(&self) -> Vec<Record> {
         Vec::new()
     }
 
-    /// Number of the last record that is here of each node.
+    /// Returns the last sequence number stored locally for each node.
     fn ends(&self) -> BTreeMap<NodeId, u64>;
 
-    /// Shows the records of a node after a number, in their order, until `to` answers false or there is no more. Returns
-    /// the number of the last record that was passed. The events have no ids. It blocks.
-    ///
-    /// # Errors
-    /// The trail cannot be read.
+    /// Calls `to` with each record of `node` after sequence number `after`, in order, until it returns false. Returns
+    /// the last sequence number visited. Event IDs are left empty. Blocks on disk I/O.
     fn each_after(&self, node: NodeId, after: u64, to: &mut dyn FnMut(&Located) -> bool) -> Result<u64, Unavailable>;
 
-    /// Finds records of all nodes, newest first.
-    ///
-    /// # Errors
-    /// The trail cannot be read.
+    /// Searches the records of all nodes, newest first.
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page>;
 
     /// Returns the trail for a backup, once it has the records that all reachable members have written so far.
     ///
     /// # Errors
-    /// The trail cannot be read, or is not stored in files.
+    /// Fails if the trail cannot be read or is not stored in files.
     fn export(&self) -> TrailFuture<'_, ExportSource> {
         Box::pin(async { Err(Unavailable("its audit trail is not stored in files".to_owned())) })
     }
 }
 
-/// Proof that a record will be durable. A caller that need not wait for that drops it.
+/// A handle for waiting until a record is durable. Callers that need not wait drop it.
 #[derive(Debug)]
 pub struct Ticket(State);
 
@@ -114,28 +104,28 @@ enum State {
     Waiting {
         fate: Arc<Fate>,
         committer: Arc<Committer>,
-        /// End of a beginning among those of its batch; `None` for a record, which no witness gets.
+        /// The end offset of the intent within its batch. `None` for a final record, which is never sent to a witness.
         beginning_end: Option<usize>,
     },
 }
 
 impl Ticket {
-    /// The ticket of a record whose fate is known.
+    /// Returns a ticket that has already completed.
     pub const fn ended(result: Result<(), Unavailable>) -> Self {
         Self(State::Ended(result))
     }
 
-    /// The ticket of a record that is on its way to the disk.
+    /// Returns a ticket for a record that is not yet durable.
     pub(crate) const fn waiting(fate: Arc<Fate>, committer: Arc<Committer>) -> Self {
         Self(State::Waiting { fate, committer, beginning_end: None })
     }
 
-    /// The ticket of a beginning that ends there among those of its batch.
+    /// Returns a ticket for the intent that ends at offset `end` of its batch.
     pub(crate) const fn of_beginning(fate: Arc<Fate>, committer: Arc<Committer>, end: usize) -> Self {
         Self(State::Waiting { fate, committer, beginning_end: Some(end) })
     }
 
-    /// The same ticket, for a request that no witness is enough for.
+    /// Makes the ticket wait for the disk even if a witness holds the intent.
     #[must_use]
     pub fn without_witness(mut self) -> Self {
         if let State::Waiting { beginning_end, .. } = &mut self.0 {
@@ -144,7 +134,7 @@ impl Ticket {
         self
     }
 
-    /// End of the beginning among those of a batch, if that is its batch.
+    /// Returns the end offset of the intent if it belongs to `batch`.
     pub(crate) fn end_in(&self, batch: &Promise) -> Option<usize> {
         match &self.0 {
             State::Waiting { fate, beginning_end, .. } if batch.is_of(fate) => *beginning_end,
@@ -152,10 +142,7 @@ impl Ticket {
         }
     }
 
-    /// Waits until the record is on disk, unless it is a beginning that a witness holds.
-    ///
-    /// # Errors
-    /// The record could not be written.
+    /// Waits until the record is durable. Returns immediately for an intent that a witness holds.
     pub async fn durable(self) -> Result<(), Unavailable> {
         match self.0 {
             State::Ended(result) => result,

@@ -1,10 +1,11 @@
-//! The trail of a node on its disk.
+//! A node's on-disk audit trail and its maintenance thread.
 //!
-//! A node without its trail serves no request whose record must be durable. It looks for space, or for a disk that
-//! works, every second, and goes on by itself. So does a node whose keyring lacks the barrier term that seals its
-//! trail, until the cluster has given it the term. Files that are damaged are set aside and kept. A log loses only its
-//! damaged entries. A new chain begins then: the numbers of its records are higher than any before, so no record is
-//! taken for another.
+//! While the trail is unavailable, the node rejects requests whose records must be durable. It tries to reopen the
+//! trail every second, and recovers automatically once the disk has space, works again, or the cluster has supplied a
+//! missing barrier term.
+//!
+//! Damaged files are quarantined, not deleted, and a log loses only its damaged entries. The node then starts a new
+//! chain with higher sequence numbers than any used before, so that no number identifies two records.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::fs::{self, DirEntry};
@@ -46,52 +47,50 @@ use crate::verify::gaps::GAP_ACTION;
 use crate::write::group_commit::{Committer, REQUEST_TIME, reason};
 use crate::write::witness::{LEFT_OVER, Receipt, Witness};
 
-/// Steps by which the keeper's thread is less important than others.
+/// Nice value increment for the maintenance thread.
 const NICE: i32 = 10;
-/// Pause between two looks of the keeper.
+/// Interval between maintenance passes.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The part of the log that stays when the rest goes to the archive.
+/// When the log is archived, the newest 1/N of its entries stay in it.
 const KEPT_SHARE: u64 = 4;
-/// Pause between two looks whether the last requests have ended.
+/// Polling interval while waiting for in-flight requests to complete.
 const END_PAUSE: Duration = Duration::from_millis(10);
 /// Concurrent searches, shared by account. Each keeps a CPU busy until it ends.
 const SEARCHES: PoolLimits = PoolLimits { capacity: 4, share_percent: 75, waiters: 1_024 };
-/// Time that a search gives to the records before it.
+/// How long a search waits for earlier records to become durable.
 const FLUSH_TIME: Duration = Duration::from_secs(1);
-/// Time that a backup waits for the newest records of the other members.
+/// How long a backup waits for the newest records of the other members.
 const COPY_ROUND_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Sizes of a trail, and what its own records need.
+/// Size limits and settings of a trail.
 #[derive(Clone, Debug)]
 pub struct TrailOptions {
-    /// Bytes of a segment of the log. Two are always there.
+    /// Size of a log segment. Two segments always exist.
     pub segment_bytes: u64,
-    /// Bytes of the log beyond which its older records go to the archive.
+    /// Log size above which older records are archived.
     pub log_bytes: u64,
-    /// Bytes of archived records beyond which those of the largest owners are evicted.
+    /// Archive size above which the largest owners' records are evicted.
     pub archive_bytes: u64,
-    /// Days for which records are kept.
+    /// Retention period in days.
     pub days: u32,
-    /// Region of records about the trail itself.
+    /// Region used in records about the trail itself.
     pub region: String,
-    /// The clock of the node.
     pub now: fn() -> Timestamp,
 }
 
-/// Figures of a trail, for monitoring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TrailFigures {
-    /// Records of this node that were written since its start.
+    /// This node's records written since startup.
     pub written: u64,
-    /// Records of this node that wait for its disk.
+    /// This node's records that are not yet durable.
     pub waiting: u64,
-    /// Bytes of all files, with the copies of other nodes' records.
+    /// Total size of all files, including copies of other nodes' records.
     pub disk_bytes: u64,
     /// Records that were evicted for lack of space and would otherwise still be kept. Survives restarts.
     pub evicted: u64,
 }
 
-/// The audit trail of a node. Dropping it writes what waits.
+/// The audit trail of a node. Dropping it flushes pending records.
 #[derive(Debug)]
 pub struct NodeTrail {
     inner: Arc<Inner>,
@@ -107,29 +106,29 @@ struct Inner {
     catalog: Arc<Catalog>,
     committer: Arc<Committer>,
     store: RwLock<Option<Arc<Store>>>,
-    /// True once the log was lost or could not be opened: it is tried again when there is space for it.
+    /// True once the log has failed or could not be opened. Reopening then requires enough free space.
     needs_space: AtomicBool,
-    /// Searches of the whole cluster's trail have the key `None`.
+    /// Concurrency limit for searches. Cluster-wide searches use the key `None`.
     searches: FairPool<Option<AccountId>>,
-    /// First records of the damaged runs that the log names.
+    /// First sequence numbers of the damaged runs that have already been logged.
     passed: Mutex<BTreeSet<u64>>,
-    /// Records for peers, as they were packed lately.
+    /// Cache of the parcels recently built for peers.
     parcels: RecentParcels,
     witness: Witness,
     /// The cluster's members, sent at the start of each round of copying. `None` before the first round.
     members: watch::Sender<Option<BTreeSet<NodeId>>>,
-    /// The next entry of the log at the last look of the keeper.
+    /// The next log index as of the previous maintenance pass.
     seen: AtomicU64,
     is_closing: Mutex<bool>,
     closing: Condvar,
 }
 
 impl NodeTrail {
-    /// Opens the trail of a node in a directory of its own, or makes an empty one. Where that fails, the trail says why
-    /// when a record is added, and is opened as soon as that is possible.
+    /// Opens or creates a node's trail in a dedicated directory. If that fails, the trail rejects records with the
+    /// reason and keeps retrying in the background.
     ///
     /// # Errors
-    /// The system has no thread to give.
+    /// Fails only if the maintenance thread cannot be spawned.
     pub fn open(dir: PathBuf, node: NodeId, cluster: Arc<Barrier>, options: TrailOptions) -> io::Result<Self> {
         let inner = Arc::new(Inner::new(dir, node, cluster, options));
         inner.try_open();
@@ -138,48 +137,48 @@ impl NodeTrail {
         Ok(Self { inner, keeper: Some(keeper) })
     }
 
-    /// Learns how many requests the node has under way, so that records which are about to come are written together.
+    /// Sets the gauge of in-flight requests, so that records that are about to arrive can share a batch.
     pub fn heed(&self, under_way: Arc<AtomicUsize>) {
         self.inner.committer.heed(under_way);
     }
 
-    /// Has answers wait for the beginnings of their requests instead of their ends, whenever `may_begin` allows it.
-    /// Programs of level 1 do not open a log with beginnings.
+    /// Lets responses wait for their intent instead of their final record, whenever `may_begin` returns true. Binaries
+    /// at cluster version (level) 1 cannot open a log that contains intents.
     pub fn write_beginnings(&self, may_begin: impl Fn() -> bool + Send + Sync + 'static) {
         self.inner.committer.write_beginnings(Box::new(may_begin));
     }
 
-    /// A note for another member, with the requests that have begun here lately. They need not wait for the disk once
-    /// the receipt is confirmed.
+    /// Returns a witness note with this node's recent intents. Once the receipt is confirmed, their requests need not
+    /// wait for the disk.
     pub fn note(&self) -> Option<(Bytes, Receipt)> {
         self.inner.committer.note(&self.inner.cluster)
     }
 
-    /// A note without requests, by which a witness forgets the earlier ones that the disk has by now.
+    /// Returns a note without intents, which lets a witness discard earlier notes whose batches are now durable.
     pub fn empty_note(&self) -> Bytes {
         self.inner.committer.mark().note(&self.inner.cluster, self.inner.node, &[])
     }
 
-    /// Takes the note of another member. Returns true if this node will record the requests in it, should that member
-    /// fail to.
+    /// Accepts a note from another member. Returns true if this node will record the note's requests in case that
+    /// member fails to.
     pub fn witness(&self, node: NodeId, note: &[u8]) -> bool {
         self.inner.witness.hold(node, note, &self.inner.cluster, &self.inner.committer)
     }
 
-    /// Takes no more notes, because the node stops. Returns true if some are still held.
+    /// Stops accepting notes, for shutdown. Returns whether any are still held.
     pub fn refuse_notes(&self) -> bool {
         self.inner.witness.close();
         self.inner.witness.has_notes()
     }
 
-    /// Gives the log the requests of all notes that are held, so that the next start records them. It blocks.
+    /// Writes the intents of all held notes to the log, so that the next start records them. Blocks on disk I/O.
     pub fn write_notes(&self) {
         if let Some(store) = self.inner.store() {
             self.inner.look_at_notes(&store, Instant::now() + LEFT_OVER);
         }
     }
 
-    /// Does what the keeper would do for the notes of other members after some time.
+    /// Processes the held notes as the maintenance thread would after `time` has passed.
     #[cfg(test)]
     pub(crate) fn look_at_notes_after(&self, time: Duration) {
         self.inner.look_at_notes(&self.inner.store().unwrap(), Instant::now() + time);
@@ -200,14 +199,14 @@ impl NodeTrail {
         }
     }
 
-    /// Moves the whole log to the archive, which has no beginnings. Programs of level 1 can open the trail afterwards,
-    /// if beginnings were not allowed any more when this was called.
+    /// Archives the whole log, which drops its intents. If intents were disabled before the call, binaries at cluster
+    /// version (level) 1 can open the trail afterwards.
     ///
     /// # Errors
-    /// The trail is not open, or cannot be written.
+    /// Fails if the trail is not open or cannot be written.
     pub async fn forget_beginnings(&self) -> io::Result<()> {
         let (inner, committer) = (&self.inner, &self.inner.committer);
-        // The keeper takes a look to find that a request has no end, and the service another to record it.
+        // Allow one maintenance pass to detect an unfinished request, and another for the service to record it.
         let until = Instant::now() + REQUEST_TIME + 2 * LOOK_EVERY;
         let is_busy = || committer.has_begun() || inner.witness.has_notes() || inner.needs_beginnings();
         while is_busy() && Instant::now() < until {
@@ -218,39 +217,36 @@ impl NodeTrail {
         tasks::blocking(move || inner.archive_all()).await.map_err(io::Error::other)?
     }
 
-    /// The end of all records that were added before, also of those whose tickets were dropped.
+    /// Returns a ticket that completes when all previously added records are durable, including those whose tickets
+    /// were dropped.
     pub fn flush(&self) -> Ticket {
         self.inner.committer.flush()
     }
 
-    /// The cluster's barrier term that the trail needs, after it was brought up to the newest one.
+    /// Rewraps the trail's keys under the cluster's active barrier term if necessary. Returns the barrier term that the
+    /// trail depends on.
     ///
     /// # Errors
-    /// The trail is not open, or the file of its terms cannot be written.
+    /// Fails if the trail is not open or its key file cannot be written.
     pub fn renew_terms(&self) -> io::Result<u32> {
         self.inner.store_or_why().map_err(io::Error::other)?.terms.renew().map_err(io::Error::other)
     }
 
-    /// Returns the directory of the trail.
     pub fn dir(&self) -> &Path {
         &self.inner.dir
     }
 
-    /// The node.
     pub fn node(&self) -> NodeId {
         self.inner.node
     }
 
-    /// End of this node's chain, as far as it is durable.
+    /// Returns the durable head of this node's chain.
     pub fn head(&self) -> Option<Head> {
         self.inner.catalog.head(self.inner.node)
     }
 
-    /// Records of all nodes that come after the known ones, for a peer; some of them if they are many. They are packed
-    /// for a peer that keeps them so, see [`Self::keeps_packed`]. It blocks.
-    ///
-    /// # Errors
-    /// The trail cannot be read.
+    /// Returns the next records of all nodes after the `known` ones, up to a size limit, for replication to a peer.
+    /// `packed` compresses them; see [`Self::keeps_packed`]. Blocks on disk I/O.
     pub fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> Result<Vec<Parcel>, Unavailable> {
         let (inner, store) = (&self.inner, self.inner.store_or_why()?);
         let own = (inner.node, inner.committer.recent());
@@ -259,45 +255,40 @@ impl NodeTrail {
         Ok(source.parcels_after(known, packed, inner.expiry()))
     }
 
-    /// Tells whether the copies of other nodes' records may stay packed: like beginnings, builds of level 1 cannot read
-    /// them.
+    /// Returns whether copies of other nodes' records may be stored compressed. As with intents, binaries at cluster
+    /// version (level) 1 cannot read them.
     pub fn keeps_packed(&self) -> bool {
         self.inner.committer.has_beginnings()
     }
 
-    /// Announces that a round of copying from these members starts, and that the previous round is over.
+    /// Signals that the previous replication round is over and that a new one starts with these members.
     pub fn begin_copy_round(&self, members: BTreeSet<NodeId>) {
         self.inner.members.send_replace(Some(members));
     }
 
-    /// Opens the trail that a former node of this cluster has left in `dir`. It blocks.
-    ///
-    /// # Errors
-    /// The files cannot be opened or decrypted.
+    /// Opens the trail that a former node of this cluster left in `dir`. Blocks on disk I/O.
     pub fn open_former(&self, dir: &Path) -> io::Result<FormerTrail> {
         let TrailOptions { now, days, .. } = self.inner.options;
         FormerTrail::open(dir, Arc::clone(&self.inner.cluster), cutoff(now(), days))
     }
 
-    /// Takes the records of other nodes that a peer has given.
+    /// Stores records of other nodes that were received from a peer. Records that fail to be written are requested
+    /// again.
     ///
     /// # Errors
-    /// The records contradict what was copied before, or cannot be read yet. What cannot be written is asked for again.
+    /// Fails if the records contradict earlier copies or cannot be decrypted yet.
     pub fn take(&self, parcels: &[Parcel]) -> Result<Ticket, Contradiction> {
         let inner = &self.inner;
         let runs = opened(&inner.cluster, inner.node, inner.catalog.heads(), parcels)?;
         Ok(if runs.is_empty() { Ticket::ended(Ok(())) } else { inner.committer.add_copies(runs) })
     }
 
-    /// This node's own records after a number, oldest first: those of the next run that is not damaged. It blocks.
-    ///
-    /// # Errors
-    /// The trail cannot be read now.
+    /// Returns this node's records after `sequence` from the next undamaged run, oldest first. Blocks on disk I/O.
     pub fn own_after(&self, sequence: u64) -> Result<Vec<Located>, Unavailable> {
         self.inner.own_after(sequence)
     }
 
-    /// The figures of this moment. It looks at each file.
+    /// Returns the current metrics. This reads the metadata of every file.
     pub fn figures(&self) -> TrailFigures {
         let committer = &self.inner.committer;
         let disk_bytes = bytes_in(&self.inner.dir);
@@ -305,31 +296,29 @@ impl NodeTrail {
         TrailFigures { written: committer.written(), waiting: committer.waiting(), disk_bytes, evicted }
     }
 
-    /// The number of this node's own records after a number.
+    /// Counts this node's records after `sequence`.
     pub fn own_count_after(&self, sequence: u64) -> u64 {
         self.inner.catalog.count_after(self.inner.node, sequence)
     }
 
-    /// Follows the chains of all nodes, and compares them with anchors. It blocks, for minutes where the trail is long.
-    ///
-    /// # Errors
-    /// The trail cannot be read.
+    /// Verifies the hash chains of all nodes against `anchors`. Blocks, for minutes if the trail is long.
     pub fn verify(&self, anchors: &[Anchor]) -> Result<Vec<TrailChain>, Unavailable> {
         let (inner, store) = (&self.inner, self.inner.store_or_why()?);
         let members = inner.members.borrow().clone();
-        // A member answers for the end of its own chain.
+        // A current member is responsible for verifying the end of its own chain.
         let may_lag = |anchor: &Anchor| members.as_ref().is_none_or(|members| members.contains(&anchor.node));
         let cutoff = cutoff((inner.options.now)(), inner.options.days);
         let expected = Expected { this: inner.node, anchors, cutoff, may_lag: &may_lag };
         verify(&store, &inner.catalog, &expected, &mut |_| Ok(())).map_err(|error| unreadable(&error))
     }
 
-    /// Does the same for a copy of a trail's directory, with the terms of its cluster, and returns also the node that
-    /// the copy is of. The records go to `extract` in the clear, in the form that `deploy/audit-format.md` describes.
-    /// The retention period of `days` is counted back from the newest record in the copy.
+    /// Like [`Self::verify`], for an offline copy of a trail directory. Also returns the node that the copy belongs to.
+    ///
+    /// The decrypted records are written to `extract`, in the audit format described in the manual. The retention
+    /// period of `days` is counted back from the newest record in the copy.
     ///
     /// # Errors
-    /// The reason why the files cannot be opened, and those of `extract`.
+    /// Fails if the files cannot be opened or `extract` cannot be written.
     pub fn verify_copy(
         dir: &Path,
         cluster: Arc<Barrier>,
@@ -351,7 +340,7 @@ impl NodeTrail {
         Ok((node, chains))
     }
 
-    /// Batches that were written.
+    /// Returns the number of log entries written so far.
     #[cfg(test)]
     pub(crate) fn batches(&self) -> u64 {
         self.inner.store().and_then(|store| store.log.state().last).map_or(0, |last| last.index + 1)
@@ -362,7 +351,7 @@ impl NodeTrail {
         &self.inner.searches
     }
 
-    /// Tells whether the log has beginnings of requests.
+    /// Returns whether the log contains intent entries.
     #[cfg(test)]
     pub(crate) fn logs_beginnings(&self) -> bool {
         let store = self.inner.store().unwrap();
@@ -370,18 +359,16 @@ impl NodeTrail {
         entries.iter().any(|entry| crate::write::intents::are_in(&entry.id))
     }
 
-    /// Bytes of the archive.
     pub fn archive_bytes(&self) -> u64 {
         self.inner.store().map_or(0, |store| store.archive.bytes())
     }
 
-    /// Records in the archive.
     pub fn archived(&self) -> u64 {
         self.inner.catalog.archived()
     }
 }
 
-/// Time by which the records of other nodes may lag behind the newest record in a copy of a trail.
+/// How far other nodes' records may lag behind the newest record in an offline copy of a trail.
 const COPY_LAG: Duration = Duration::from_mins(1);
 
 impl Trail for NodeTrail {
@@ -428,12 +415,12 @@ impl Trail for NodeTrail {
     fn find<'a>(&'a self, search: &'a Search) -> TrailFuture<'a, Page> {
         let (inner, search) = (Arc::clone(&self.inner), search.clone());
         Box::pin(async move {
-            // So that a client finds its own requests. The trail can be searched without its newest records, too.
+            // Flush so that a client finds its own requests. If that fails, search without the newest records.
             let _newest = tokio::time::timeout(FLUSH_TIME, inner.committer.flush().durable()).await;
             let turn = inner.searches.acquire(search.account).await;
             let turn = turn.map_err(|_| Unavailable("too many searches are waiting".to_owned()))?;
             let find = move || {
-                // A search goes on when its caller has left, and has its turn until then.
+                // A search keeps running if its caller goes away, so it holds the permit until it finishes.
                 let _turn = turn;
                 inner.find(&search)
             };
@@ -447,7 +434,7 @@ impl Trail for NodeTrail {
         Box::pin(async move {
             let mut rounds = inner.members.subscribe();
             let has_peers = rounds.borrow().as_ref().is_some_and(|members| members.len() > 1);
-            // The round in progress may have passed a member already.
+            // The round in progress may already have polled a member, so wait for a complete one.
             let whole_round = async { rounds.changed().await.is_ok() && rounds.changed().await.is_ok() };
             if has_peers && tokio::time::timeout(COPY_ROUND_TIMEOUT, whole_round).await != Ok(true) {
                 tracing::warn!("a member responds slowly, so its newest audit records are left to the next backup");
@@ -471,7 +458,7 @@ impl Drop for NodeTrail {
         *self.inner.is_closing.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.inner.closing.notify_all();
         if let Some(keeper) = self.keeper.take() {
-            // A panic there has been reported.
+            // A panic in that thread has already been reported.
             let _ended = keeper.join();
         }
         self.inner.committer.close();
@@ -513,9 +500,9 @@ impl Inner {
         self.store().ok_or_else(why)
     }
 
-    /// Looks after the trail until it is closed.
+    /// Runs maintenance passes until the trail is closed.
     fn keep(&self) {
-        // Older records can wait for their archive while requests need the processor.
+        // Serving requests takes priority over archiving.
         if let Err(error) = rustix::process::nice(NICE) {
             tracing::debug!(%error, "the keeper of the audit trail has the usual priority");
         }
@@ -552,8 +539,8 @@ impl Inner {
         }
     }
 
-    /// Moves the older part of a long log to the archive. Entries that the last look has not seen stay: they may have
-    /// the beginnings of requests that are under way.
+    /// Archives the older part of the log if it is too large. Entries added since the previous maintenance pass stay,
+    /// because they may contain the intents of in-flight requests.
     fn archive(&self, store: &Store) -> io::Result<()> {
         let seen = self.seen.swap(store.next(), Ordering::Relaxed);
         while store.log.state().bytes > self.options.log_bytes && !self.needs_beginnings() {
@@ -565,9 +552,9 @@ impl Inner {
         Ok(())
     }
 
-    /// Tells whether beginnings in the log may still become records.
+    /// Returns whether intents in the log may still have to be turned into records.
     fn needs_beginnings(&self) -> bool {
-        // In the order in which a request passes from one to the other.
+        // Check in this order, because an intent moves from the witness to the committer.
         self.witness.misses_ends() || self.committer.has_unfinished()
     }
 
@@ -575,7 +562,7 @@ impl Inner {
         self.witness.look(now, &self.cluster, store, &self.catalog, &self.committer);
     }
 
-    /// Moves everything that the log has now to the archive.
+    /// Archives everything currently in the log.
     fn archive_all(&self) -> io::Result<()> {
         let store = self.store_or_why().map_err(io::Error::other)?;
         let end = store.next();
@@ -583,7 +570,7 @@ impl Inner {
         sync(&store.log)
     }
 
-    /// Moves the oldest entries before `end` to the archive, as many as a file takes. Returns false if there are none.
+    /// Archives the oldest entries before `end`, up to one file's worth. Returns false if there are none.
     fn archive_some(&self, store: &Store, end: Index) -> io::Result<bool> {
         match store.archive(self.node, &self.catalog, end)? {
             Archived::Nothing => return Ok(false),
@@ -593,7 +580,7 @@ impl Inner {
         Ok(true)
     }
 
-    /// Returns a function that tells whether records of a time are kept no longer.
+    /// Returns a predicate for whether a record time is past the retention period.
     fn expiry(&self) -> impl Fn(Timestamp) -> bool + use<> {
         let (days, now) = (self.options.days, (self.options.now)());
         move |time| time.plus_days(days) < now
@@ -640,7 +627,7 @@ impl Inner {
         Record { region: self.options.region.clone(), ..record }
     }
 
-    /// Opens the files, or notes why they cannot be opened.
+    /// Opens the files, recovering from damage if necessary. On failure, stores the reason.
     fn try_open(&self) {
         let mut is_new = false;
         let result = self.open_store().or_else(|error| {
@@ -667,7 +654,7 @@ impl Inner {
                     )),
                     None => reason(&error.into()),
                 };
-                // Files that wait for a term are whole, and take no more space.
+                // Files that only lack a barrier term are intact and need no extra space.
                 self.needs_space.fetch_or(term.is_none(), Ordering::Relaxed);
                 if self.committer.unavailable().as_ref() != Some(&why) {
                     tracing::error!(error = line, "the audit trail cannot be opened");
@@ -677,28 +664,29 @@ impl Inner {
         }
     }
 
-    /// Makes a new log of what can still be read of a damaged one. Returns the folder where that is kept.
+    /// Rebuilds a damaged log from its readable entries. Returns the directory where the damaged log is quarantined.
     fn rescue(&self) -> Result<PathBuf, OpenError> {
         let end = |missing| (self.new_chain(), self.gap(missing));
         let cluster = Arc::clone(&self.cluster);
         rescue(&self.dir, self.node, cluster, self.options.segment_bytes, &self.catalog, end)
     }
 
-    /// Records that others are missing.
+    /// Adds an `AuditGap` record for `missing` lost records.
     fn tell_of_gap(&self, missing: u64) {
         tracing::warn!(missing, "the audit trail goes on with a gap");
-        // Nobody waits for that record.
+        // Nothing waits for this record.
         drop(self.committer.add(&self.gap(missing)));
     }
 
-    /// Opens the files. Returns how many records were refused while there was no trail, and whether the log was lost.
+    /// Opens the files. Returns the number of records rejected while the trail was unavailable, and whether the log was
+    /// lost.
     fn open_store(&self) -> Result<(u64, bool), OpenError> {
-        // A log that has failed holds the lock of its directory.
+        // Drop a failed log first, because it holds the directory lock.
         if self.store.write().unwrap_or_else(PoisonError::into_inner).take().is_some() {
             self.needs_space.store(true, Ordering::Relaxed);
         }
         let segment_bytes = self.options.segment_bytes;
-        // A start goes on in the segment that is there.
+        // A normal start continues in the existing segment and needs no free space.
         if self.needs_space.load(Ordering::Relaxed) {
             must_have_space(&self.dir, 2 * segment_bytes)?;
         }
@@ -706,7 +694,8 @@ impl Inner {
         let (mut store, next) = Store::open(&self.dir, self.node, cluster, segment_bytes, &self.catalog)?;
         let unfinished = std::mem::take(&mut store.unfinished);
         let has_lost_log = store.has_lost_log;
-        // The numbers after the archive's may be those of lost records, which other nodes have.
+        // If the log was lost, the sequence numbers after the archive may have been used for records that peers still
+        // have.
         let head = self.catalog.head(self.node).filter(|_| !has_lost_log).unwrap_or_else(|| self.new_chain());
         let (appender, terms) = (store.log.appender(), Arc::clone(&store.terms));
         let refused = self.committer.resume(appender, terms, head, next, unfinished);
@@ -714,12 +703,13 @@ impl Inner {
         Ok((refused, has_lost_log))
     }
 
-    /// Head of a chain whose numbers are higher than any before.
+    /// Returns the head of a new chain whose sequence numbers exceed all earlier ones.
     fn new_chain(&self) -> Head {
         Head::new_chain((self.options.now)(), self.catalog.head(self.node))
     }
 
-    /// The record that so many others are missing: they were refused because nothing could be recorded, or are damaged.
+    /// Builds an `AuditGap` record for `missing` records that were rejected while the trail was unavailable, or are
+    /// damaged.
     fn gap(&self, missing: u64) -> Record {
         Record { count: missing.max(1), ..self.event(GAP_ACTION) }
     }
@@ -740,7 +730,7 @@ impl Inner {
             };
             let Some(run) = run else { return Ok(last) };
             for (sequence, frame) in run.frames().filter(|(sequence, _)| *sequence > last) {
-                // A record of another version is passed over.
+                // Skip records that this release cannot decode.
                 let Some(record) = pb::Record::decode(message(frame)).ok().and_then(|record| record_of(record).ok())
                 else {
                     continue;
@@ -771,12 +761,12 @@ impl Inner {
             if !records.is_empty() {
                 return Ok(records);
             }
-            // All of them are of another version.
+            // None of the run's records could be decoded.
             sequence = run.facts.last();
         }
     }
 
-    /// Says once that records are damaged: every sink comes to them, and again until there are later ones.
+    /// Logs a damaged run only once. Every sink encounters it, and does so repeatedly until later records exist.
     fn pass(&self, facts: &Facts, error: &ReadError) {
         let (first, last) = (facts.first, facts.last());
         if self.passed.lock().unwrap_or_else(PoisonError::into_inner).insert(first) {
@@ -797,7 +787,7 @@ impl Inner {
             if runs.is_empty() {
                 runs = VecDeque::from(self.catalog.before(cursor));
             }
-            // Runs and retained files are read in one order, newest first.
+            // Merge runs and retained files, newest first.
             let (of_run, of_file) = (runs.front().map(|(_, facts)| facts.latest), files.last().map(|file| file.latest));
             let Some(latest) = of_run.max(of_file) else { return Ok(finding.end(None)) };
             if finding.is_complete_without(latest) || has_looked && finding.is_late() {
@@ -826,14 +816,14 @@ impl Inner {
             }
             has_looked = true;
             let run = match reader.read(slot, &facts) {
-                // It has just been moved to the archive.
+                // The run has just been archived.
                 Ok(None) => reader.after(&self.catalog, facts.node, facts.first - 1),
                 run => run,
             };
             match run {
                 Ok(Some(run)) => finding.look(&run),
                 Ok(None) => {}
-                // Damaged records are lost, and `audit verify` names them. Any other error may be temporary.
+                // Damaged records are lost, and `audit verify` reports them. Any other error may be transient.
                 Err(error) if error.is_damage() => {
                     tracing::error!(error = error_line(&error), "a part of the audit trail is left out");
                 }
@@ -843,7 +833,7 @@ impl Inner {
     }
 }
 
-/// Refuses a disk that has fewer bytes left.
+/// Fails if the file system of `dir` has fewer than `needed` bytes free.
 fn must_have_space(dir: &Path, needed: u64) -> Result<(), OpenError> {
     let exists = |path: &&Path| path.exists();
     let Some(there) = dir.ancestors().find(exists) else { return Ok(()) };
@@ -852,11 +842,11 @@ fn must_have_space(dir: &Path, needed: u64) -> Result<(), OpenError> {
     if free < needed { Err(OpenError::Space { free, needed }) } else { Ok(()) }
 }
 
-/// Bytes of the files in a folder. One that is gone meanwhile has none.
+/// Returns the total size of the files under `dir`. Files that are deleted concurrently count as empty.
 fn bytes_in(dir: &Path) -> u64 {
     let bytes = |entry: DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => bytes_in(&entry.path()),
-        // A segment that is set aside can have two names.
+        // A quarantined segment may have two hard links.
         Ok(metadata) => metadata.len() / metadata.nlink().max(1),
         Err(_) => 0,
     };
@@ -868,7 +858,7 @@ fn unreadable(error: &(dyn std::error::Error + 'static)) -> Unavailable {
     Unavailable("its audit trail cannot be read".to_owned())
 }
 
-/// An error with its causes, in one line.
+/// Formats an error and its causes on one line.
 fn error_line(error: &(dyn std::error::Error + 'static)) -> String {
     let (mut line, mut cause) = (error.to_string(), error.source());
     while let Some(error) = cause {

@@ -1,7 +1,7 @@
-//! Verification of a trail: follows each chain record by record, and compares it with anchors.
+//! Audit trail verification: recomputes each hash chain record by record and compares it with the anchors.
 //!
 //! Records that an anchor within the retention period refers to must be present. If a restore has recorded their loss,
-//! they are reported as a known gap and verification continues behind it.
+//! they are reported as a known gap and verification continues after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,18 +15,16 @@ use crate::store::files::{ARCHIVE, RETAINED, Reader, Store};
 use crate::store::run::{Head, Run, frames};
 use crate::verify::gaps::{KNOWN_GAP, KnownGap, KnownGaps};
 
-/// Time by which an anchor may be younger than its record, which therefore expires earlier.
+/// How much newer an anchor may be than its record, which therefore expires earlier.
 const ANCHOR_DELAY: Duration = Duration::from_hours(1);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// A statement that a chain had an end, kept where the node's own files do not reach.
+/// A chain head stored outside the node's own audit files, as evidence against tampering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Anchor {
-    /// Node that the chain is of.
     pub node: NodeId,
-    /// End of the chain.
     pub head: Head,
-    /// Time when it was the end.
+    /// When this was the head of the chain.
     pub time: Timestamp,
 }
 
@@ -41,7 +39,7 @@ pub(crate) struct Expected<'a> {
     pub(crate) may_lag: &'a dyn Fn(&Anchor) -> bool,
 }
 
-/// Takes the runs of a trail as they are followed.
+/// A callback that receives each run during verification.
 pub(crate) type Extract<'a> = &'a mut dyn FnMut(&Run) -> io::Result<()>;
 
 /// Returns the start of the retention period.
@@ -49,10 +47,11 @@ pub(crate) fn cutoff(now: Timestamp, days: u32) -> Timestamp {
     Timestamp::from_millis(now.as_millis().saturating_sub(u64::from(days) * DAY_MS))
 }
 
-/// Follows all chains, and returns them by node. A chain with gaps is returned in parts, each with the gap after it.
+/// Verifies all chains and returns the results, sorted by node. A chain with gaps is returned in parts, each with the
+/// gap that follows it.
 ///
 /// # Errors
-/// Errors of `extract`.
+/// Propagates errors from `extract`.
 pub(crate) fn verify(
     store: &Store,
     catalog: &Catalog,
@@ -82,7 +81,7 @@ pub(crate) fn verify(
     Ok(chains)
 }
 
-/// Describes the files that were left out when the trail was opened.
+/// Describes the files that were skipped when the trail was opened.
 fn unreadable_files(store: &Store) -> Vec<String> {
     let retained = store.retained();
     let archived = store.archive.unreadable().iter().map(|name| format!("{ARCHIVE}/{name}"));
@@ -101,7 +100,7 @@ struct Chain<'a> {
     parts: Vec<TrailChain>,
     head: Option<Head>,
     first: u64,
-    /// Number of matched anchors in the current part, and the record of the last one.
+    /// Number of matched anchors in the current part, and the sequence number of the last one.
     anchored: (u64, u64),
     /// Time of the last record.
     latest: Timestamp,
@@ -142,9 +141,9 @@ impl<'a> Chain<'a> {
         }
     }
 
-    /// Follows the next run.
+    /// Verifies the next run.
     fn take(&mut self, run: &Run) -> Result<(), TrailFault> {
-        // Archiving merges runs while the chain is verified, so this one may start with records that were checked.
+        // Archiving can merge runs during verification, so this one may start with records that were already checked.
         let (mut before, mut frames) = (run.before(), frames(run.frame_bytes()));
         while before.sequence < self.last()
             && let Some(frame) = frames.next()
@@ -157,7 +156,7 @@ impl<'a> Chain<'a> {
             Some(head) if head.sequence == before.sequence => {
                 return Err(self.fault(head.sequence + 1, "the record does not follow the one before it"));
             }
-            // Verification continues behind an explained gap, so that it hides no later tampering.
+            // Continue after an explained gap, so that it cannot hide later tampering.
             Some(head) if self.is_evicted(head.sequence + 1, before.sequence) => {}
             Some(head) => {
                 let gap = self.gap_over(head.sequence + 1, Some(before.sequence));
@@ -262,7 +261,7 @@ impl<'a> Chain<'a> {
     }
 
     fn finish(mut self, fault: Option<TrailFault>) -> Vec<TrailChain> {
-        // Tampering is the more important finding, and a known gap the less important one.
+        // Report tampering in preference to an eviction, and an eviction in preference to a known gap.
         let is_tampering = fault.as_ref().is_some_and(|fault| !fault.what.starts_with(KNOWN_GAP));
         let fault = if is_tampering { fault } else { self.evicted.map(eviction).or(fault) };
         self.end_part(fault);

@@ -1,7 +1,7 @@
-//! Known gaps: ranges of records that a restore could not bring back.
+//! Known gaps: ranges of records that a restore could not recover.
 //!
 //! A restore lists them in `AuditGap` records at the start of the first node's chain. They are therefore anchored and
-//! copied like any other record, and verification on every node can tell them from tampering.
+//! replicated like any other record, and verification on every node can distinguish them from tampering.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use crate::record::schema as pb;
 use crate::record::{Kind, Record, Value};
 use crate::store::run::{Run, message};
 
-/// Prefix of the description of a fault that a restore has recorded.
+/// Prefix of verification faults that describe a gap recorded by a restore.
 pub const KNOWN_GAP: &str = "known gap: ";
 pub(crate) const GAP_ACTION: &str = "conclave:AuditGap";
 const RANGES: &str = "missingRecords";
-/// Ranges in one record, which must stay within the size limit of records.
+/// Maximum ranges per record, to stay within the record size limit.
 const RANGES_PER_RECORD: usize = 256;
 
 /// Consecutive records of one node that are lost.
@@ -70,7 +70,7 @@ pub(crate) struct KnownGap {
 pub(crate) struct KnownGaps(BTreeMap<NodeId, Vec<KnownGap>>);
 
 impl KnownGaps {
-    /// Collects the gaps that the records of a run list.
+    /// Collects the gaps listed by the `AuditGap` records in a run.
     pub(crate) fn read(&mut self, run: &Run) {
         let finder = memchr::memmem::Finder::new(GAP_ACTION);
         let candidates = run.frames().map(|(_, frame)| message(frame)).filter(|message| finder.find(message).is_some());
@@ -79,7 +79,7 @@ impl KnownGaps {
             let Some((_, Value::List(ranges))) = record.details.iter().find(|(name, _)| name == RANGES) else {
                 continue;
             };
-            // A restored node has a higher ID than all nodes before it, and cannot excuse any other chain.
+            // A restored node has a higher ID than all earlier nodes, and may declare gaps only in their chains.
             for range in ranges.iter().filter_map(MissingRange::of_value).filter(|range| range.node < run.facts.node) {
                 self.0.entry(range.node).or_default().push(KnownGap { range, recorded: record.time });
             }

@@ -1,4 +1,4 @@
-//! The fate of a batch: one answer for all who wait for it.
+//! Batch completion: a one-shot result shared by all waiters.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -7,34 +7,32 @@ use tokio::sync::Notify;
 
 use crate::trail::Unavailable;
 
-/// The fate of a batch, as its requests see it.
+/// The outcome of a batch, as seen by its waiters.
 #[derive(Debug, Default)]
 pub(crate) struct Fate {
     result: OnceLock<Result<(), Unavailable>>,
     known: Notify,
-    /// Bytes of the batch's beginnings that a witness holds.
+    /// Length in bytes of the prefix of the batch's intents that a witness holds.
     witnessed: AtomicUsize,
 }
 
 impl Fate {
-    /// The result, if it is known.
     pub(crate) fn result(&self) -> Option<Result<(), Unavailable>> {
         self.result.get().cloned()
     }
 
-    /// Bytes of the batch's beginnings that a witness holds.
     pub(crate) fn witnessed(&self) -> usize {
         self.witnessed.load(Ordering::Acquire)
     }
 
-    /// Notes that witnesses hold the beginnings before `end`.
+    /// Records that witnesses hold the intents up to offset `end`.
     pub(crate) fn witness(&self, end: usize) {
         self.witnessed.fetch_max(end, Ordering::AcqRel);
     }
 
-    /// Waits until the batch is on disk, or cannot be written.
+    /// Waits until the batch is durable or has failed.
     pub(crate) async fn come(&self) -> Result<(), Unavailable> {
-        // Made before the look at the result, so that no end goes unnoticed between the two.
+        // Register before checking the result, so that a completion in between is not missed.
         let known = self.known.notified();
         if let Some(result) = self.result() {
             return result;
@@ -46,14 +44,14 @@ impl Fate {
 
     fn end(&self, result: Result<(), Unavailable>) {
         if self.result.set(result).is_ok() {
-            // Each task that another thread wakes costs a system call. So one task is woken, and wakes the others. If it
-            // is dropped before that, `Notify` wakes the next one.
+            // Each cross-thread wakeup costs a system call, so wake one task and let it wake the others. If that task
+            // is dropped first, `Notify` wakes the next one.
             self.known.notify_one();
         }
     }
 }
 
-/// The duty to tell the fate of a batch. If it is dropped, the trail has ended.
+/// Completes a batch. Dropping it fails every waiter with `Unavailable`.
 #[derive(Debug, Default)]
 pub(crate) struct Promise(Arc<Fate>);
 
@@ -62,12 +60,11 @@ impl Promise {
         Arc::clone(&self.0)
     }
 
-    /// Tells whether this is the duty to tell that fate.
     pub(crate) fn is_of(&self, fate: &Arc<Fate>) -> bool {
         Arc::ptr_eq(&self.0, fate)
     }
 
-    /// Tells all who wait.
+    /// Sets the result and wakes all waiters.
     pub(crate) fn keep(self, result: Result<(), Unavailable>) {
         self.0.end(result);
     }

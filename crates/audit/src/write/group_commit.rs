@@ -1,20 +1,21 @@
-//! Group commit: records wait for the batch before theirs, and are written and synced together.
+//! Group commit for the audit log. Records accumulate while the previous batch is written, and then share one sync.
 //!
-//! ```text
-//! begin    request's thread    the beginning of a request goes into the open batch
-//! hasten   barrier, request    the open batch goes to the log: somebody waits for it, or soon will
-//! add      request's thread    the record of the end goes into the open batch, and nobody waits for it
-//! ended    log's thread        the batch is on disk: its requests are woken, and the next batch goes to the log
-//! ```
+//! A request passes through these steps:
 //!
-//! There is one batch on its way at a time. Its callback gives the log the next one, so that no thread has to be woken
-//! for that. Copies of other nodes' records go with the next batch, too. The barrier hastens nothing if reads rely on a
-//! witness.
+//! 1. Its thread adds an intent to the open batch.
+//! 2. The read barrier or the request asks for a flush, because the batch has a waiter or soon will. The read barrier
+//!    skips this if reads rely on a witness.
+//! 3. Its thread adds the final record to the open batch, without waiting for it.
+//! 4. Once a batch is durable, the log thread wakes its waiters and submits the next batch.
 //!
-//! # Batches under load
-//! A sync costs as much processor time as half a read. So a batch goes at once only if few requests are under way, or
-//! if most of them wait for it. Otherwise it waits for more, at most until [`GAP`] after the beginning of the batch
-//! before. A batch that nobody waits for has [`LINGER`]: it mostly goes with the beginnings of the next requests.
+//! At most one batch is in flight. Its completion callback submits the next one, which saves a thread wakeup. Copies of
+//! other nodes' records are also written with the next batch.
+//!
+//! # Batching under load
+//! A sync costs about half the CPU time of a read. A batch is therefore submitted immediately only if few requests are
+//! in flight or most of them are waiting for it. Otherwise it collects more records, until at most [`GAP`] after the
+//! start of the previous batch. A batch without waiters is held for up to [`LINGER`], and is usually written together
+//! with the intents of the next requests.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -38,38 +39,38 @@ use crate::write::completion::{Fate, Promise};
 use crate::write::intents::{self, Unfinished};
 use crate::write::witness::{Mark, NOTE_BYTES, Receipt};
 
-/// Longest time from the beginning of one batch to that of the next while somebody waits.
+/// Maximum interval between the starts of two batches while a request is waiting.
 const GAP: Duration = Duration::from_millis(3);
-/// The same while nobody does. A crash loses that much. Every request that had an answer has its beginning on the disk,
-/// or with a witness.
+/// Maximum interval between batches without waiters. A crash can lose this window of records, but the intent of every
+/// request that received a response is on disk or held by a witness.
 const LINGER: Duration = Duration::from_millis(40);
-/// Requests under way from which on a batch waits for more of them.
+/// Number of in-flight requests at which a batch starts to wait for more of them.
 const CROWD: usize = 8;
-/// Longest time for which a request is under way, with some for the record of its end.
+/// Maximum duration of a request, plus a margin for writing its final record.
 pub(crate) const REQUEST_TIME: Duration = limits::REQUEST_DEADLINE.saturating_add(Duration::from_secs(2));
-/// Bytes of records that wait for the disk. Beyond them the disk is too slow for the node.
+/// Maximum bytes waiting for the disk. Beyond this, the disk is considered too slow and records are rejected.
 const OPEN_BYTES: usize = 8 << 20;
 
-/// Records that wait for their turn.
+/// Records waiting to be written together.
 #[derive(Default)]
 struct Batch {
     frames: Vec<u8>,
     count: usize,
-    /// Requests that have begun, as frames.
+    /// Intent frames.
     beginnings: Vec<u8>,
-    /// Ends of those frames whose requests have their records in this batch too. The log does without them.
+    /// End offsets of the intents whose final records are in this batch too. These intents are not written.
     ended: Vec<usize>,
-    /// Beginnings of other nodes, as frames. They go into no note.
+    /// Intent frames of other nodes. They are never included in witness notes.
     witnessed: Vec<u8>,
-    /// Runs of other nodes.
+    /// Runs copied from other nodes.
     copies: Vec<Copied>,
-    /// Requests that wait for this batch, or soon will.
+    /// Number of requests that are waiting for this batch or soon will be.
     awaited: usize,
     promise: Promise,
 }
 
 impl Batch {
-    /// An empty batch with room for twice the frames of this one, so that requests seldom have to make more.
+    /// Returns an empty batch with capacity for twice this one's frames, so that requests rarely reallocate.
     fn next(&self) -> Self {
         let room = |frames: &[u8]| Vec::with_capacity((2 * frames.len()).min(RUN_BYTES));
         Self { frames: room(&self.frames), beginnings: room(&self.beginnings), ..Self::default() }
@@ -80,43 +81,43 @@ impl Batch {
     }
 }
 
-/// The log as far as batches need it.
+/// The append position of the log, and the handles needed to write there.
 struct Tail {
     appender: Appender,
     terms: Arc<OwnTerms>,
-    /// End of this node's chain, and the entry after the last one, with the batch that is on its way.
+    /// This node's chain head and the next log index. Both advance when a batch completes.
     head: Head,
     next: Index,
 }
 
 struct State {
     open: Batch,
-    /// Place of the open batch, for witnesses.
+    /// Position of the open batch, for witnesses.
     mark: Mark,
-    /// The log, or the reason why there is none.
+    /// The log, or the reason why it is unavailable.
     log: Result<Tail, Unavailable>,
-    /// Fate of the batch that is on its way, also while the log's thread gathers the next one.
+    /// Completion of the in-flight batch. It stays set while the log thread collects the next batch.
     on_way: Option<Arc<Fate>>,
-    /// Own records in that batch.
+    /// Number of this node's records in the in-flight batch.
     on_way_count: u64,
-    /// Longest time for which the log's thread waits for records, if it does.
+    /// The log thread's current timeout, if it is waiting for more records.
     gathers_for: Option<Duration>,
-    /// True if somebody waits for the open batch now.
+    /// True if a request is waiting for the open batch.
     is_urgent: bool,
-    /// True once no records come any more.
+    /// True once no more records will arrive.
     is_closing: bool,
-    /// Requests that have begun and not ended.
+    /// Number of requests with an intent but no final record.
     begun: usize,
-    /// Records that were refused, and that no record tells of yet.
+    /// Number of rejected records not yet reported in a gap record.
     refused: u64,
-    /// Requests that had begun when the log was opened, or on a peer, and that no record tells of yet.
+    /// Intents found when the log was opened, or witnessed for a peer, that have no audit record yet.
     unfinished: Unfinished,
-    /// Time when the log has failed last.
+    /// Time of the last log failure.
     failed: Option<Instant>,
 }
 
 impl State {
-    /// The reason why no record is taken now, if there is one.
+    /// Returns the reason why records are currently rejected, if any.
     fn refusal(&self) -> Option<Unavailable> {
         match &self.log {
             Err(why) => Some(why.clone()),
@@ -128,29 +129,29 @@ impl State {
     }
 }
 
-/// The way of records into the log.
+/// Batches audit records and appends them to the log.
 pub(crate) struct Committer {
     node: NodeId,
     catalog: Arc<Catalog>,
     state: Mutex<State>,
     enough: Condvar,
-    /// Requests that this node has under way.
+    /// Gauge of this node's in-flight requests.
     under_way: OnceLock<Arc<AtomicUsize>>,
-    /// Tells whether beginnings may be written now.
+    /// Returns whether intents may currently be written.
     may_begin: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
-    /// Own records that are on disk since the start.
+    /// Number of this node's records made durable since startup.
     written: AtomicU64,
-    /// The last of them.
+    /// The most recent of those records.
     recent: RecentRuns,
 }
 
-/// A batch that was given to the log.
+/// A batch that has been submitted to the log.
 struct Written {
     began: Instant,
     runs: Vec<(Index, Facts, Head)>,
-    /// Own ones among them.
+    /// The runs that belong to this node.
     own: Vec<(Run, Head)>,
-    /// As in [`Tail`], after the batch.
+    /// The values for [`Tail`] after this batch.
     head: Head,
     next: Index,
     promise: Promise,
@@ -178,24 +179,23 @@ impl Committer {
         Self { node, catalog, state, enough, under_way, may_begin, written, recent }
     }
 
-    /// Learns where the number of requests under way stands.
+    /// Sets the gauge of in-flight requests that drives batching.
     pub(crate) fn heed(&self, under_way: Arc<AtomicUsize>) {
-        // There is one service in a node.
+        // A node has only one service, so this is set once.
         let _first = self.under_way.set(under_way);
     }
 
-    /// Learns when beginnings may be written.
+    /// Enables intents whenever `may_begin` returns true.
     pub(crate) fn write_beginnings(&self, may_begin: Box<dyn Fn() -> bool + Send + Sync>) {
-        // There is one state in a node.
+        // A node has only one state machine, so this is set once.
         let _first = self.may_begin.set(may_begin);
     }
 
-    /// Tells whether beginnings are written now.
     pub(crate) fn has_beginnings(&self) -> bool {
         self.may_begin.get().is_some_and(|may_begin| may_begin())
     }
 
-    /// Tells whether a request has begun and not ended.
+    /// Returns whether any request has an intent but no final record.
     pub(crate) fn has_begun(&self) -> bool {
         self.lock().begun > 0
     }
@@ -204,7 +204,7 @@ impl Committer {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Goes on with a log that was opened. Returns how many records were refused while there was none.
+    /// Resumes writing to a newly opened log. Returns the number of records rejected while it was unavailable.
     pub(crate) fn resume(
         &self,
         appender: Appender,
@@ -219,22 +219,21 @@ impl Committer {
         std::mem::take(&mut state.refused)
     }
 
-    /// Tells whether records are taken now.
+    /// Checks that records are currently accepted.
     pub(crate) fn ready(&self) -> Result<(), Unavailable> {
         self.lock().refusal().map_or(Ok(()), Err)
     }
 
-    /// Takes the number of records that were refused because the disk was too slow, once one can be written about them.
+    /// Takes the count of records rejected because of a slow disk. Returns 0 until a gap record can be written.
     pub(crate) fn take_refused(&self) -> u64 {
         let mut state = self.lock();
         if state.refusal().is_some() { 0 } else { std::mem::take(&mut state.refused) }
     }
 
-    /// Takes the requests that had begun when the log was opened and have no record, once none of them can end any
-    /// more.
+    /// Takes the intents that never got a final record, once none of their requests can still complete.
     pub(crate) fn take_unfinished(&self) -> Vec<Record> {
         let mut state = self.lock();
-        // A log that was opened again has the beginnings of requests that are still under way here.
+        // A reopened log may contain the intents of requests that are still in flight on this node.
         let may_end = state.failed.is_some_and(|at| at.elapsed() < REQUEST_TIME);
         if may_end || state.refusal().is_some() {
             return Vec::new();
@@ -244,33 +243,32 @@ impl Committer {
         unfinished.into_records()
     }
 
-    /// Tells whether there are such requests.
     pub(crate) fn has_unfinished(&self) -> bool {
         !self.lock().unfinished.is_empty()
     }
 
-    /// The newest runs of this node, in the clear.
+    /// Returns this node's most recent runs, in plaintext.
     pub(crate) const fn recent(&self) -> &RecentRuns {
         &self.recent
     }
 
-    /// Own records that were written since the start.
+    /// Returns the number of this node's records written since startup.
     pub(crate) fn written(&self) -> u64 {
         self.written.load(Ordering::Relaxed)
     }
 
-    /// Own records that are not on disk yet.
+    /// Returns the number of this node's records that are not yet durable.
     pub(crate) fn waiting(&self) -> u64 {
         let state = self.lock();
         state.on_way_count + state.open.count as u64
     }
 
-    /// The reason why there is no log, if there is none.
+    /// Returns the reason why the log is unavailable, if it is.
     pub(crate) fn unavailable(&self) -> Option<Unavailable> {
         self.lock().log.as_ref().err().cloned()
     }
 
-    /// Notes why the log cannot be opened again.
+    /// Records why the log could not be reopened.
     pub(crate) fn stay_unavailable(&self, why: Unavailable) {
         let mut state = self.lock();
         if state.log.is_err() {
@@ -278,7 +276,7 @@ impl Committer {
         }
     }
 
-    /// Gives the log what there is, and lets its thread wait for nothing more.
+    /// Submits any pending records and stops the log thread from waiting for more.
     pub(crate) fn close(self: &Arc<Self>) {
         let mut state = self.lock();
         state.is_closing = true;
@@ -290,10 +288,10 @@ impl Committer {
         }
     }
 
-    /// Adds the beginning of a request, if beginnings are written now. It goes to the log when that is hastened.
+    /// Adds an intent to the open batch without triggering a flush. Returns `None` if intents are disabled.
     pub(crate) fn begin(self: &Arc<Self>, beginning: &Record) -> Option<Ticket> {
         let mut state = self.lock();
-        // Under the lock: once they are not written any more, a flush comes after the last of them.
+        // Check under the lock, so that a flush after intents are disabled covers the last of them.
         if !self.has_beginnings() {
             return None;
         }
@@ -306,12 +304,12 @@ impl Committer {
         Some(Ticket::of_beginning(state.open.promise.fate(), Arc::clone(self), state.open.beginnings.len()))
     }
 
-    /// Place of the open batch.
+    /// Returns the position of the open batch.
     pub(crate) fn mark(&self) -> Mark {
         self.lock().mark
     }
 
-    /// A note for a witness, with the beginnings of the open batch that none holds yet.
+    /// Builds a witness note from the intents in the open batch that no witness holds yet.
     pub(crate) fn note(&self, cluster: &Barrier) -> Option<(Bytes, Receipt)> {
         let state = self.lock();
         let (fate, beginnings) = (state.open.promise.fate(), &state.open.beginnings);
@@ -321,7 +319,7 @@ impl Committer {
         Some((mark.note(cluster, self.node, &frames), Receipt { fate, end }))
     }
 
-    /// Adds frames with beginnings that this node has witnessed, or that take them back. Returns true if they are taken.
+    /// Adds frames with witnessed intents or their withdrawals. Returns whether they were accepted.
     pub(crate) fn add_witnessed(self: &Arc<Self>, frames: &[u8]) -> bool {
         let state = self.lock();
         let is_taken = !frames.is_empty() && self.has_beginnings() && state.refusal().is_none();
@@ -331,12 +329,12 @@ impl Committer {
         is_taken
     }
 
-    /// Adds requests that this node has witnessed, and whose ends will not come.
+    /// Adds witnessed intents whose final records will never arrive.
     pub(crate) fn add_unfinished(&self, requests: Unfinished) {
         self.lock().unfinished.extend(requests);
     }
 
-    /// Takes a beginning back, whose request gets no record of its own.
+    /// Withdraws the intent of a request that will not get its own record.
     pub(crate) fn withdraw(&self, request_id: &str) {
         let mut state = self.lock();
         state.begun = state.begun.saturating_sub(1);
@@ -346,15 +344,14 @@ impl Committer {
         }
     }
 
-    /// Adds a record.
     pub(crate) fn add(self: &Arc<Self>, record: &Record) -> Ticket {
         self.add_own(self.lock(), record)
     }
 
-    /// Adds the record of a request that had begun here.
+    /// Adds the final record of a request whose intent was logged on this node.
     pub(crate) fn end_request(self: &Arc<Self>, record: &Record, beginning: &Ticket) -> Ticket {
         let mut state = self.lock();
-        // Also if the record is refused.
+        // Decrement even if the record is rejected.
         state.begun = state.begun.saturating_sub(1);
         if state.refusal().is_none() {
             state.unfinished.end_of(&record.request_id);
@@ -371,12 +368,12 @@ impl Committer {
         })
     }
 
-    /// Adds records of other nodes that continue their chains.
+    /// Adds runs that continue other nodes' chains.
     pub(crate) fn add_copies(self: &Arc<Self>, copies: Vec<Copied>) -> Ticket {
         self.submit(self.lock(), 0, |open| open.copies.extend(copies))
     }
 
-    /// Waits for all records that were added before.
+    /// Returns a ticket that completes when all previously added records are durable.
     pub(crate) fn flush(self: &Arc<Self>) -> Ticket {
         let state = self.lock();
         match &state.on_way {
@@ -386,7 +383,7 @@ impl Committer {
         }
     }
 
-    /// Gives the requests that have begun to the log as soon as the batch before them is on disk.
+    /// Submits pending intents as soon as the previous batch is durable.
     pub(crate) fn hasten(self: &Arc<Self>) {
         let state = self.lock();
         if state.open.awaited > 0 {
@@ -394,7 +391,8 @@ impl Committer {
         }
     }
 
-    /// Does the same for a batch that a request waits for now, if the log does not have it yet.
+    /// Like [`Self::hasten`], for a batch that has just gained a waiter. Does nothing if the batch was already
+    /// submitted.
     pub(crate) fn hasten_for(self: &Arc<Self>, fate: &Arc<Fate>) {
         let mut state = self.lock();
         if state.open.promise.is_of(fate) {
@@ -408,7 +406,7 @@ impl Committer {
         if state.on_way.is_none() {
             self.send(state);
         } else if state.gathers_for.is_some_and(|time| time > GAP || self.has_enough(&state)) {
-            // The thread is woken once.
+            // Wake the log thread only once.
             state.gathers_for = None;
             drop(state);
             self.enough.notify_one();
@@ -437,16 +435,16 @@ impl Committer {
         ticket
     }
 
-    /// Tells whether the open batch need not wait for more.
+    /// Returns whether the open batch should be submitted without waiting for more records.
     fn has_enough(&self, state: &State) -> bool {
         let under_way = self.under_way.get().map_or(0, |count| count.load(Ordering::Relaxed));
         let (begun, awaited) = (state.begun, state.open.awaited);
-        // Requests without a beginning come when they end.
+        // Requests without an intent join a batch only when they complete.
         let to_come = under_way.saturating_sub(begun);
         to_come <= awaited && (begun < CROWD || 2 * awaited >= begun)
     }
 
-    /// Gives the open batch to the log.
+    /// Submits the open batch to the log.
     fn send(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
         let began = Instant::now();
         let Ok(Tail { appender, terms, mut head, mut next }) = state.log.as_ref().map(Tail::share) else {
@@ -460,13 +458,13 @@ impl Committer {
         state.is_urgent = false;
         state.on_way_count = count as u64;
         state.on_way = Some(promise.fate());
-        // The chain goes on here alone, as long as a batch is on its way.
+        // Safe to unlock: nothing else extends the chain while a batch is in flight.
         drop(state);
         let own = Run::cut(self.node, head, &frames);
         head = own.last().map_or(head, |(_, after)| *after);
         let mut entries = Vec::with_capacity(own.len() + copies.len() + 1);
         let mut runs = Vec::with_capacity(entries.capacity());
-        // Before the records, whose ends take beginnings back when the log is read.
+        // Intents go first, because on replay a final record resolves the intent before it.
         for piece in pieces(&intents::without(beginnings, ended)).chain(pieces(&witnessed)) {
             entries.push(intents::entry(&terms.barrier, self.node, next, piece));
             next += 1;
@@ -486,7 +484,7 @@ impl Committer {
         appender.append(entries, Box::new(move |result| committer.ended(result, written)));
     }
 
-    /// Takes notice of the end of a batch, on the log's thread.
+    /// Handles the completion of a batch. Runs on the log thread.
     fn ended(self: Arc<Self>, result: io::Result<()>, batch: Written) {
         if let Err(error) = result {
             self.fail(&error, batch.promise);
@@ -514,10 +512,10 @@ impl Committer {
         }
     }
 
-    /// Waits until the open batch has enough records, or has waited long enough after the batch before.
+    /// Waits until the open batch is ready or the interval since the previous batch has elapsed.
     fn gather<'a>(&self, mut state: MutexGuard<'a, State>, began: Instant) -> MutexGuard<'a, State> {
         while !(state.is_closing || state.is_urgent && self.has_enough(&state)) {
-            // The shorter time comes first in any case, so the first request that waits need not wake this thread.
+            // Always start with the shorter timeout, so that the first waiter does not have to wake this thread.
             let passed = began.elapsed();
             let time = if state.is_urgent || passed < GAP { GAP } else { LINGER };
             if passed >= time {
@@ -530,7 +528,7 @@ impl Committer {
         state
     }
 
-    /// Refuses what waits, and all records until the log is opened again.
+    /// Fails all waiters and rejects records until the log is reopened.
     fn fail(&self, error: &io::Error, promise: Promise) {
         tracing::error!(error = error as &dyn std::error::Error, "the audit trail cannot be written");
         let why = reason(error);
@@ -555,7 +553,7 @@ impl Tail {
     }
 }
 
-/// The reason as clients may know it: no paths of this machine.
+/// Converts an I/O error to a reason that is safe to show clients: it contains no local paths.
 pub(crate) fn reason(error: &io::Error) -> Unavailable {
     let why = match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "the disk of its audit trail is full",

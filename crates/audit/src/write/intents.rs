@@ -1,12 +1,12 @@
-//! Requests that have begun and not ended, as the log keeps them.
+//! Intent records: write-ahead log entries for requests in flight.
 //!
-//! A request whose answer may hold a secret is written down before it has one, while it waits for the cluster. So its
-//! answer need not wait for a disk: the record of its end follows some milliseconds later. If the node stops between
-//! the two, the beginning is found at the next start, and a record tells that the end is not known.
+//! A request whose response may contain a secret is logged as an intent while it waits for the cluster. The response
+//! then does not have to wait for the disk, and the final audit record follows a few milliseconds later. If the node
+//! stops in between, it finds the intent at the next start and records that the outcome is unknown.
 //!
-//! Beginnings are entries of the log beside the runs. They belong to no chain, reach another node only as notes for a
-//! witness, and do not go to the archive: by then their requests have ended, or have waited for the records of their
-//! ends.
+//! Intents share the log with runs but are not part of any hash chain. They reach other nodes only in witness notes.
+//! They are never archived: by then their requests have either completed or waited for their final records to become
+//! durable.
 
 use std::collections::HashMap;
 
@@ -21,26 +21,26 @@ use crate::record::schema as pb;
 use crate::store::catalog::Index;
 use crate::store::run::{Damaged, Run, frames, message, place, push_frame, time};
 
-/// Takes the place of the number of a run's first record, which is never zero.
+/// Marks an intent entry. A run stores its first sequence number in this field, and that is never zero.
 const TERM: u64 = 0;
 
-/// Tells whether an entry of the log holds beginnings.
+/// Returns whether a log entry contains intents.
 pub(crate) const fn are_in(id: &LogId) -> bool {
     id.term == TERM
 }
 
-/// The entry for beginnings, which are frames.
+/// Encrypts intent frames as a log entry.
 pub(crate) fn entry(barrier: &Barrier, node: NodeId, index: Index, frames: &[u8]) -> LogEntry {
     let sealed = barrier.seal(SealedKind::AuditBeginnings, &place(node, index), frames);
     LogEntry { id: LogId { term: TERM, leader: node, index }, payload: Payload::Command(sealed.into()) }
 }
 
-/// The entry in the place of one that is lost. It has no beginnings.
+/// Returns an empty placeholder for a lost entry.
 pub(crate) const fn blank(node: NodeId, index: Index) -> LogEntry {
     LogEntry { id: LogId { term: TERM, leader: node, index }, payload: Payload::Blank }
 }
 
-/// The frames of beginnings, without those that end at these offsets.
+/// Removes the intent frames that end at the offsets in `ends`.
 pub(crate) fn without(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8> {
     if ends.is_empty() {
         return beginnings;
@@ -56,12 +56,12 @@ pub(crate) fn without(beginnings: Vec<u8>, mut ends: Vec<usize>) -> Vec<u8> {
     left
 }
 
-/// Beginnings by the ids of their requests, as far as no end is known. A log is read into it from its oldest entry on.
+/// Intents without a final record, by request ID. Built by replaying the log from its oldest entry.
 #[derive(Default)]
 pub(crate) struct Unfinished(HashMap<String, Vec<u8>>);
 
 impl Unfinished {
-    /// Reads an entry with beginnings.
+    /// Decrypts and applies an intent entry.
     pub(crate) fn begin(&mut self, barrier: &Barrier, entry: &LogEntry) -> Result<(), Damaged> {
         if entry.payload == Payload::Blank {
             return Ok(());
@@ -70,7 +70,7 @@ impl Unfinished {
         self.read(&barrier.open(SealedKind::AuditBeginnings, &place, entry.payload.bytes())?)
     }
 
-    /// Reads frames with beginnings.
+    /// Applies intent frames, including withdrawals.
     pub(crate) fn read(&mut self, beginnings: &[u8]) -> Result<(), Damaged> {
         for message in frames(beginnings).map(message) {
             let request = pb::RequestOfRecord::decode(message).map_err(|_| Damaged::Malformed)?;
@@ -85,7 +85,8 @@ impl Unfinished {
         Ok(())
     }
 
-    /// Notes the ends in a run of the same node. Returns the ids of the requests that have ended.
+    /// Removes the intents whose final records are in `run`, which must be from the same node. Returns their request
+    /// IDs.
     pub(crate) fn end(&mut self, run: &Run) -> Vec<String> {
         let mut ended = Vec::new();
         for (_, frame) in run.frames() {
@@ -99,17 +100,15 @@ impl Unfinished {
         ended
     }
 
-    /// Notes the end of one request.
     pub(crate) fn end_of(&mut self, request_id: &str) {
         self.0.remove(request_id);
     }
 
-    /// Adds other requests.
     pub(crate) fn extend(&mut self, other: Self) {
         self.0.extend(other.0);
     }
 
-    /// The beginnings as frames.
+    /// Encodes the intents as frames.
     pub(crate) fn frames(&self) -> Vec<u8> {
         let mut frames = Vec::new();
         for message in self.0.values() {
@@ -118,7 +117,6 @@ impl Unfinished {
         frames
     }
 
-    /// Time of the earliest beginning.
     pub(crate) fn earliest(&self) -> Timestamp {
         self.0.values().map(|message| time(message)).min().unwrap_or_default()
     }
@@ -127,7 +125,7 @@ impl Unfinished {
         self.0.is_empty()
     }
 
-    /// Beginnings of requests that the node has not ended, oldest first.
+    /// Decodes the pending intents, oldest first.
     pub(crate) fn into_records(self) -> Vec<Record> {
         let record = |message: Vec<u8>| record_of(pb::Record::decode(&*message).ok()?).ok();
         let mut records: Vec<Record> = self.0.into_values().filter_map(record).collect();

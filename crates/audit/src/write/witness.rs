@@ -1,16 +1,17 @@
-//! Witnesses: a read need not wait for a disk if another member holds its beginning.
+//! Audit witnesses: a read need not wait for the disk if another member holds its intent.
 //!
-//! Every read sends a message to another member in any case, for its read index. With `durable = "two-machines"` the
-//! beginnings of the open batch go with that message, as a *note*. Each note also tells which batches are on the
-//! sender's disk by now. Heartbeats and their answers tell the same. So a witness mostly forgets a note after some
-//! milliseconds, and never opens it.
+//! Every read already sends a message to another member to obtain its read index. With `durable = "two-machines"`, the
+//! intents of the open batch are piggybacked on that message as a *note*. Each note also reports which of the sender's
+//! batches are now durable, as do heartbeats and their responses. A witness therefore usually discards a note within
+//! milliseconds, without decrypting it.
 //!
-//! A note is left over if its sender has stopped or is cut off, or the leader has changed. After a second the witness
-//! opens it and looks for the ends of its requests in the copies of the sender's records. The witness writes the other
-//! requests to its own log, as if they had begun there. If no end comes in the time that a request may take, they are
-//! unfinished requests of the witness.
+//! A note becomes stale if its sender has stopped or is partitioned, or if the leader has changed. After one second,
+//! the witness decrypts it and looks for the final records of its requests among the records replicated from the
+//! sender. It writes the remaining intents to its own log. If no final record arrives within the maximum request time,
+//! the witness treats them as its own unfinished requests.
 //!
-//! A note is three little-endian numbers of eight bytes, see [`Mark`], and frames that the cluster's barrier seals.
+//! A note consists of three little-endian `u64` fields (see [`Mark`]), followed by frames encrypted with the cluster's
+//! barrier key.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,32 +30,32 @@ use crate::write::completion::Fate;
 use crate::write::group_commit::{Committer, REQUEST_TIME};
 use crate::write::intents::Unfinished;
 
-/// Bytes of the frames of a note. Reads with longer beginnings wait for the disk.
+/// Maximum size of a note's frames. If the pending intents are larger, their reads wait for the disk.
 pub(crate) const NOTE_BYTES: usize = 256 << 10;
-/// Bytes of all notes that a witness holds.
+/// Maximum total size of the notes that a witness holds.
 const HELD_BYTES: usize = 16 << 20;
-/// Time after which a note is left over. The ends of its requests are copied by then, if their node runs.
+/// Age at which a note is stale. If the sender is running, the final records have been replicated by then.
 pub(crate) const LEFT_OVER: Duration = Duration::from_secs(1);
 const MARK_BYTES: usize = 24;
 
-/// Place of a node's open batch among its others.
+/// The position of a node's open batch in its sequence of batches.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark {
-    /// A random number, drawn anew whenever batches may have been lost.
+    /// A random ID, regenerated whenever batches may have been lost.
     series: u64,
     /// Number of the open batch.
     pub(crate) open: u64,
-    /// Number of the first batch of the series that is not on the disk.
+    /// Number of the first batch in the series that is not durable.
     pub(crate) durable_before: u64,
 }
 
 impl Mark {
-    /// The first batch of a new series.
+    /// Returns the position of the first batch in a new series.
     pub(crate) fn new() -> Self {
         Self { series: u64::from_le_bytes(key_service::random()), open: 0, durable_before: 0 }
     }
 
-    /// The note with these frames of the open batch.
+    /// Builds a note with these frames of the open batch.
     pub(crate) fn note(self, cluster: &Barrier, node: NodeId, frames: &[u8]) -> Bytes {
         let mark = [self.series, self.open, self.durable_before].map(u64::to_le_bytes);
         match frames {
@@ -65,7 +66,7 @@ impl Mark {
         }
     }
 
-    /// Splits a note into its mark and its sealed frames.
+    /// Splits a note into its mark and its encrypted frames.
     fn of(note: &[u8]) -> Option<(Self, &[u8])> {
         let (mark, sealed) = note.split_first_chunk::<MARK_BYTES>()?;
         let ([series, open, durable_before], _) = mark.as_chunks::<8>() else { return None };
@@ -74,27 +75,27 @@ impl Mark {
     }
 }
 
-/// The requests that wait for a witness to confirm a note.
+/// A handle for the requests that are waiting for a witness to confirm a note.
 #[derive(Debug)]
 pub struct Receipt {
     pub(crate) fate: Arc<Fate>,
-    /// End of the note in the beginnings of its batch.
+    /// The offset in the batch's intents at which the note ends.
     pub(crate) end: usize,
 }
 
 impl Receipt {
-    /// Lets the requests be answered: a witness holds the note.
+    /// Records that a witness holds the note, so that its requests can respond without waiting for the disk.
     pub fn confirm(self) {
         self.fate.witness(self.end);
     }
 }
 
-/// The notes of other members.
+/// Holds the notes of other members.
 #[derive(Debug, Default)]
 pub(crate) struct Witness {
     /// Oldest first.
     notes: Mutex<VecDeque<Note>>,
-    /// True once the node stops.
+    /// True once the node is shutting down.
     is_closed: AtomicBool,
     missing: Mutex<Vec<Missing>>,
 }
@@ -107,15 +108,15 @@ struct Note {
     came: Instant,
 }
 
-/// Requests of another member that have no end here.
+/// Intents of another member whose final records have not been replicated here.
 #[derive(Debug)]
 struct Missing {
     node: NodeId,
     requests: Unfinished,
-    /// Time of the earliest of them, by the clock of their node.
+    /// Time of the earliest intent, by the sender's clock.
     earliest: Timestamp,
     came: Instant,
-    /// True once the log of the witness has taken them.
+    /// True once the witness's own log has accepted the intents.
     is_written: bool,
 }
 
@@ -128,23 +129,22 @@ impl Witness {
         self.missing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tells whether a note is held.
     pub(crate) fn has_notes(&self) -> bool {
         !self.notes().is_empty()
     }
 
-    /// Tells whether the end of a request is waited for.
+    /// Returns whether any witnessed intent is still waiting for its final record.
     pub(crate) fn misses_ends(&self) -> bool {
         !self.missing().is_empty()
     }
 
-    /// Holds no more notes from now on.
+    /// Stops accepting notes.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
     }
 
-    /// Forgets the notes of a member whose batches are on its disk, and takes its new note. Returns false if that is not
-    /// held: the requests in it wait for the member's disk then.
+    /// Discards a member's notes whose batches are now durable, and stores its new note. Returns false if the note is
+    /// not stored, in which case its requests wait for the member's disk.
     pub(crate) fn hold(&self, node: NodeId, note: &[u8], cluster: &Barrier, log: &Committer) -> bool {
         let Some((mark, sealed)) = Mark::of(note) else { return false };
         let can_open = record_term(sealed).is_some_and(|term| term <= cluster.active_term());
@@ -161,7 +161,7 @@ impl Witness {
         is_held
     }
 
-    /// Looks after the notes that are left over at that time.
+    /// Processes the notes that are stale at `now`.
     pub(crate) fn look(&self, now: Instant, cluster: &Barrier, store: &Store, catalog: &Catalog, log: &Arc<Committer>) {
         let mut missing = self.missing();
         missing.extend(self.left_over(now, cluster));
@@ -182,7 +182,7 @@ impl Witness {
         });
     }
 
-    /// Takes the notes that are left over, and opens them.
+    /// Removes and decrypts the stale notes.
     fn left_over(&self, now: Instant, cluster: &Barrier) -> Vec<Missing> {
         let mut notes = self.notes();
         let count = notes.partition_point(|note| now >= note.came + LEFT_OVER);
@@ -207,7 +207,7 @@ impl Witness {
 }
 
 impl Missing {
-    /// Takes out the requests whose ends are in the copies by now, and returns their ids.
+    /// Removes the intents whose final records have been replicated, and returns their request IDs.
     fn take_ended(&mut self, store: &Store, catalog: &Catalog) -> Vec<String> {
         let (mut reader, mut ended) = (Reader::new(store), Vec::new());
         let mut cursor = (Timestamp::from_millis(u64::MAX), Slot::Entry(Index::MAX));
@@ -221,7 +221,7 @@ impl Missing {
                     return ended;
                 }
                 cursor = (facts.latest, slot);
-                // A run that cannot be read costs a second record of a request.
+                // At worst, an unreadable run causes a request to be recorded twice.
                 if facts.node == self.node
                     && let Ok(Some(run)) = reader.read(slot, &facts)
                 {

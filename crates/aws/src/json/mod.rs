@@ -1,7 +1,7 @@
-//! Bodies: from JSON to any input of the service, and from its outputs to JSON.
+//! The AWS JSON protocol: decodes request bodies into service inputs and encodes outputs as JSON.
 //!
-//! Only the type of a member counts here; the service checks its value. Members that the API does not know are
-//! skipped, `null` is absence, and no text of a request comes back in an error.
+//! Only field types are checked here, and the service validates the values. Unknown fields are skipped, `null` means
+//! absent, and errors never echo text from the request.
 
 #[cfg(test)]
 mod random;

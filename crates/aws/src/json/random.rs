@@ -1,4 +1,4 @@
-//! Random bodies: each is read into an input or refused, for every operation.
+//! Property tests: for every operation, a random JSON body is either decoded or rejected.
 
 use api::{OPERATIONS, Operation};
 use proptest::prelude::*;
@@ -40,7 +40,7 @@ const MEMBERS: [&str; 30] = [
     "Unknown",
 ];
 
-/// Parts of JSON, right and wrong, in any order.
+/// Generates a valid or invalid JSON fragment.
 fn part() -> impl Strategy<Value = String> {
     let punctuation = vec!["{", "}", "[", "]", ":", ",", "\"", "\\", " ", "null", "true", "-", "\u{feff}", "\u{0}"];
     let texts =
@@ -54,7 +54,7 @@ fn part() -> impl Strategy<Value = String> {
     ]
 }
 
-/// JSON that is well-formed, of any shape.
+/// Generates well-formed JSON of any shape.
 fn value() -> impl Strategy<Value = serde_json::Value> {
     use serde_json::Value;
     let leaf = prop_oneof![
@@ -73,7 +73,7 @@ fn value() -> impl Strategy<Value = serde_json::Value> {
     })
 }
 
-/// Reads the body for every operation that speaks JSON.
+/// Decodes the body as the input of every JSON operation.
 fn read_as_everything(body: &[u8]) {
     let is_json =
         |operation: &&Operation| matches!(operation.aws_service, Some("secretsmanager" | "kms" | "cloudtrail"));

@@ -1,4 +1,4 @@
-//! Requests: from JSON to any input, by the table of its message.
+//! Decodes a JSON request into any operation's input, driven by the message's field table.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,11 +15,11 @@ use zeroize::Zeroizing;
 
 use super::text::unescaped;
 
-/// Reads a whole body into an input.
+/// Decodes a body into an input.
 ///
 /// # Errors
-/// SerializationException, which says where, and echoes nothing: `serde_json`'s own texts quote values. Validation for
-/// a body with more entries than any operation takes.
+/// SerializationException with the position of the error. It never echoes the input, unlike `serde_json`'s own
+/// messages, which quote values. Validation if the body has more entries than any operation allows.
 pub(crate) fn read(body: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), ApiError> {
     must_be_bounded(body, message.most_entries())?;
     let mut deserializer = serde_json::Deserializer::from_slice(body);
@@ -42,8 +42,8 @@ fn empty() -> ApiError {
     ApiError::new(ErrorCode::Serialization, "The request body is empty. It must be a JSON object.")
 }
 
-/// Refuses a body that is nested too deep, or whose lists and objects have too many entries: a few bytes of each may
-/// become a hundred. Members that are skipped count too.
+/// Rejects a body that is nested too deeply or has too many entries, since a few bytes per entry can decode to a
+/// hundred. Unknown fields count too.
 fn must_be_bounded(body: &[u8], most_entries: usize) -> Result<(), ApiError> {
     let (mut depth, mut commas, mut in_string, mut escaped) = (0_usize, 0_usize, false, false);
     for byte in body {
@@ -74,7 +74,8 @@ fn must_be_bounded(body: &[u8], most_entries: usize) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// An object whose members go into an input. Only objects are read, not lists of values in the order of the fields.
+/// Deserializes a JSON object into an input. Unlike serde's derive, it does not accept an array of values in field
+/// order.
 struct Object<'a> {
     message: &'a Message,
     input: &'a mut dyn Input,
@@ -111,7 +112,7 @@ impl<'de> Visitor<'de> for Object<'_> {
     }
 }
 
-/// The name of a member, read as its place among the fields; `None` for one that the API does not know.
+/// Deserializes a key to its field index, or `None` if the field is unknown.
 struct Name<'a>(&'a Message);
 
 impl<'de> DeserializeSeed<'de> for Name<'_> {
@@ -134,7 +135,7 @@ impl Visitor<'_> for Name<'_> {
     }
 }
 
-/// A value that goes into its slot, or `null`, which is absence.
+/// Deserializes a value into its slot. `null` means absent.
 struct Member<'a> {
     field: &'a Field,
     slot: Slot<'a>,
@@ -193,7 +194,6 @@ fn message_of<E: Error>(field: &Field) -> Result<&'static Message, E> {
     field.message.ok_or_else(|| E::custom("no structure"))
 }
 
-/// A list of objects.
 struct Objects<'a> {
     message: &'a Message,
     structures: &'a mut dyn Structures,
@@ -213,7 +213,7 @@ impl<'de> Visitor<'de> for Objects<'_> {
     }
 }
 
-/// An object that is appended when there is one.
+/// Appends one object to a list.
 struct Entry<'a> {
     message: &'a Message,
     structures: &'a mut dyn Structures,
@@ -227,7 +227,7 @@ impl<'de> DeserializeSeed<'de> for Entry<'_> {
     }
 }
 
-/// A whole number, also one written as `7.0` or `7e0`.
+/// An integer, which may also be written as `7.0` or `7e0`.
 struct Whole;
 
 impl Visitor<'_> for Whole {
@@ -246,7 +246,7 @@ impl Visitor<'_> for Whole {
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<i64, E> {
-        /// Beyond it not every whole number is a float.
+        /// 2^53. Above this, not every integer is representable as a float.
         const EXACT: f64 = 9_007_199_254_740_992.0;
         if number.fract() != 0.0 || number.abs() > EXACT {
             return Err(E::invalid_value(Unexpected::Float(number), &self));
@@ -257,7 +257,7 @@ impl Visitor<'_> for Whole {
     }
 }
 
-/// A moment, as seconds since 1970 with or without a fraction.
+/// A timestamp in seconds since the Unix epoch, optionally with a fraction.
 pub(crate) struct Seconds;
 
 impl Visitor<'_> for Seconds {
@@ -278,7 +278,7 @@ impl Visitor<'_> for Seconds {
     }
 
     fn visit_f64<E: Error>(self, seconds: f64) -> Result<Timestamp, E> {
-        /// Begin of the year 10,000, which dates do not reach.
+        /// The start of the year 10000, the exclusive upper bound for dates.
         const END: f64 = 253_402_300_800.0;
         if !(0.0..END).contains(&seconds) {
             return Err(E::invalid_value(Unexpected::Float(seconds), &self));
@@ -293,7 +293,7 @@ impl Visitor<'_> for Seconds {
     }
 }
 
-/// Texts by texts, each key once.
+/// A map from strings to strings that rejects duplicate keys.
 struct TextMap;
 
 impl<'de> Visitor<'de> for TextMap {
@@ -330,7 +330,7 @@ fn blob<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error>
     STANDARD.decode(String::deserialize(deserializer)?).map_err(|_| D::Error::custom("not base64"))
 }
 
-/// Reads a body as the input of an operation.
+/// Decodes a body as an operation's input.
 #[cfg(test)]
 pub(crate) fn decode<I: api::RequestInput>(body: &[u8]) -> Result<I, ApiError> {
     let mut input = I::default();

@@ -1,4 +1,4 @@
-//! Answers: from any output to JSON. Members without a value are left out; none is ever `null`.
+//! Serializes any output as a JSON response. Absent fields are omitted, never written as `null`.
 
 use std::io;
 
@@ -13,19 +13,20 @@ use zeroize::Zeroizing;
 
 use crate::aws_service::AwsService;
 
-/// Writes an answer into one allocation of its exact length that is zeroed when the response has been sent: it may
-/// hold a value, and a buffer that grows would leave parts of it behind.
+/// Writes a response into a single allocation of exactly the right size, which is zeroized after sending. The response
+/// may contain a secret, and a growing buffer would leave copies behind.
 ///
 /// # Errors
-/// InternalService for a secret text that is not UTF-8: it was checked before it was kept.
+/// InternalService if a secret string is not UTF-8, which should be impossible because it was validated before it was
+/// stored.
 pub(crate) fn write(output: &dyn Output) -> Result<Bytes, ApiError> {
     if output.has_members() { written(Value::Object(output)) } else { Ok(Bytes::new()) }
 }
 
-/// Writes an answer of a service that speaks in forms, with the members that its XML has.
+/// Writes a Query service's response as JSON, with the same envelope as its XML.
 ///
 /// # Errors
-/// The same as of [`write()`].
+/// See [`write()`].
 pub(crate) fn write_enveloped(operation: &str, output: &dyn Output, request_id: &str) -> Result<Bytes, ApiError> {
     written(Value::Map(&Pair {
         name: format!("{operation}Response"),
@@ -33,7 +34,7 @@ pub(crate) fn write_enveloped(operation: &str, output: &dyn Output, request_id: 
     }))
 }
 
-/// The refusal of a request to a service that speaks in forms.
+/// Writes a Query service's error response as JSON.
 pub(crate) fn refused(service: AwsService, error: &ApiError, request_id: &str) -> Vec<u8> {
     let (code, fault) = (service.error_name(error.code), service.at_fault(error.code));
     let error = json!({ "Code": code, "Message": error.message, "Type": fault });
@@ -51,7 +52,7 @@ impl Pairs for Pair<'_> {
     }
 }
 
-/// The result of an operation and the id of its request.
+/// An operation's result and its request ID.
 struct Enveloped<'a> {
     operation: &'a str,
     output: &'a dyn Output,
@@ -78,11 +79,11 @@ fn written(value: Value<'_>) -> Result<Bytes, ApiError> {
     Ok(json.bytes.map_or_else(Bytes::new, Bytes::from_owner))
 }
 
-/// JSON that is written, or only counted.
+/// A JSON writer that can also run in a counting-only mode.
 #[derive(Default)]
 struct Json {
     length: usize,
-    /// Absent while it is counted.
+    /// `None` while only counting.
     bytes: Option<Zeroizing<Vec<u8>>>,
     has_failed: bool,
 }
@@ -133,12 +134,12 @@ impl Json {
         }
     }
 
-    /// Seconds since the epoch, with up to three decimals.
+    /// Writes seconds since the Unix epoch, with up to three decimals.
     fn seconds(&mut self, moment: Timestamp) {
         let ms = moment.as_millis();
         match ms.is_multiple_of(1000) {
             true => self.scalar(&(ms / 1000)),
-            // The nearest float to three decimals is written back as those decimals.
+            // The float nearest to a three-decimal value prints as exactly those decimals.
             false => self.scalar(&(ms as f64 / 1000.0)),
         }
     }
@@ -171,7 +172,7 @@ impl io::Write for Json {
     }
 }
 
-/// Members of an object.
+/// Writes the fields of an object.
 struct Members<'a> {
     json: &'a mut Json,
     is_first: bool,

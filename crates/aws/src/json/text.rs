@@ -1,14 +1,14 @@
-//! JSON strings that hold a customer's value.
+//! Unescapes JSON strings that contain secrets.
 //!
-//! `serde_json` collects the text of an escaped string in a buffer of its own, which it frees as it is. Values are
-//! read from the raw text instead, into memory that is zeroed.
+//! `serde_json` unescapes strings into its own buffer, which it frees without zeroizing. Secrets are therefore
+//! unescaped from the raw text into memory that is zeroized.
 
 use zeroize::Zeroizing;
 
-/// The text of a JSON string with its quotes; `None` if it is not one, or has half a surrogate pair.
+/// Unescapes a quoted JSON string. Returns `None` if it is not a valid string or contains an unpaired surrogate.
 pub(super) fn unescaped(raw: &str) -> Option<Zeroizing<Vec<u8>>> {
     let mut rest = raw.strip_prefix('"')?.strip_suffix('"')?;
-    // No escape is shorter than what it stands for, so the buffer never moves.
+    // Unescaping never lengthens the text, so the buffer is never reallocated.
     let mut out = Zeroizing::new(Vec::with_capacity(rest.len()));
     while let Some((plain, escape)) = rest.split_once('\\') {
         out.extend_from_slice(plain.as_bytes());
@@ -34,7 +34,7 @@ pub(super) fn unescaped(raw: &str) -> Option<Zeroizing<Vec<u8>>> {
     Some(out)
 }
 
-/// The character of the four digits after `\u`, or of a surrogate pair, and what follows.
+/// Decodes the four digits after `\u`, or a surrogate pair. Returns the character and the remaining text.
 fn unicode_escape(digits: &str) -> Option<(char, &str)> {
     let (first, rest) = code_unit(digits)?;
     if let Some(character) = char::from_u32(u32::from(first)) {
@@ -77,7 +77,7 @@ mod tests {
         fn what_serde_json_refuses_is_refused(inner in "([a\u{e9}\"]|\\\\[\"\\\\/bfnrtux]|\\\\u[dD][89a-f][0-9a-f]{2}|\\\\u[0-9a-g+]{0,4}){0,6}") {
             let raw = format!("\"{inner}\"");
             let expected = serde_json::from_str::<String>(&raw).ok();
-            // An unescaped quote inside is excluded by the parser that finds the end of the raw text.
+            // The parser that delimits the raw text already rules out an unescaped inner quote.
             if serde_json::from_str::<serde::de::IgnoredAny>(&raw).is_ok() {
                 prop_assert_eq!(read(&raw), expected);
             }

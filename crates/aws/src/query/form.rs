@@ -1,4 +1,4 @@
-//! The parameters of a request: `Action=CreateUser&Version=2010-05-08&Tags.member.1.Key=...`.
+//! Parses the form parameters of a Query request: `Action=CreateUser&Version=2010-05-08&Tags.member.1.Key=...`.
 
 use std::borrow::Cow;
 
@@ -8,17 +8,17 @@ use zeroize::{Zeroize, Zeroizing};
 
 use super::tree::{self, Parameter, Parameters, Unfit};
 
-/// Operation that a form asks for.
+/// The `Action` and `Version` parameters of a form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Named {
     pub(crate) action: String,
     pub(crate) version: String,
 }
 
-/// Finds the operation and looks at nothing else: only authenticated callers learn about faults in the rest.
+/// Extracts the operation and ignores the rest, so that only authenticated callers learn of other errors.
 ///
 /// # Errors
-/// Serialization when it is not named, or named more than once.
+/// Serialization if `Action` or `Version` is missing or repeated.
 pub(crate) fn named(form: &[u8]) -> Result<Named, ApiError> {
     Ok(Named { action: once(form, "Action")?, version: once(form, "Version")? })
 }
@@ -31,10 +31,10 @@ fn once(form: &[u8], name: &str) -> Result<String, ApiError> {
     decoded(value).map(Cow::into_owned)
 }
 
-/// Reads a whole form into an input.
+/// Decodes a form into an input.
 ///
 /// # Errors
-/// Serialization, which echoes no value.
+/// Serialization, which never echoes a value.
 pub(crate) fn read(form: &[u8], message: &Message, input: &mut dyn Input) -> Result<(), ApiError> {
     let (mut parameters, most) = (Vec::new(), message.most_entries().max(limits::FORM_PARAMETERS));
     for (count, (name, value)) in pairs(form).enumerate() {
@@ -47,7 +47,7 @@ pub(crate) fn read(form: &[u8], message: &Message, input: &mut dyn Input) -> Res
     tree::read(Parameters::new(parameters).map_err(unfit)?.tree(), message, input).map_err(unfit)
 }
 
-/// Reads a form as the input of an operation.
+/// Decodes a form as an operation's input.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn decode<I: api::RequestInput>(form: &[u8]) -> Result<I, ApiError> {
     let mut input = I::default();
@@ -55,7 +55,7 @@ pub(crate) fn decode<I: api::RequestInput>(form: &[u8]) -> Result<I, ApiError> {
     Ok(input)
 }
 
-/// The pairs of the form, which are still encoded.
+/// Splits a form into name-value pairs, without decoding them.
 fn pairs(form: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     form.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()).map(|pair| {
         let equals = pair.iter().position(|byte| *byte == b'=');
@@ -63,8 +63,8 @@ fn pairs(form: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     })
 }
 
-/// Undoes the encoding of forms. Nothing that is not one is let through: neither `%` without two digits nor bytes that
-/// are not UTF-8. What is decoded may be a secret: it is zeroed here where it is refused, and by the caller otherwise.
+/// Decodes form encoding strictly, rejecting a `%` without two hex digits and invalid UTF-8. The result may be a
+/// secret: it is zeroized here on failure, and must be zeroized by the caller otherwise.
 fn decoded(text: &[u8]) -> Result<Cow<'_, str>, ApiError> {
     let broken = || malformed("The request has a parameter that is not encoded as a form, or is not UTF-8.");
     if !text.iter().any(|byte| matches!(byte, b'%' | b'+')) {

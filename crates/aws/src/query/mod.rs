@@ -1,7 +1,7 @@
-//! The Query protocol, which IAM, STS, SNS and older clients of CloudWatch speak: parameters in a form, answers in XML.
+//! The AWS Query protocol, used by IAM, STS, SNS and older CloudWatch clients: form-encoded requests and XML responses.
 //!
-//! Only the type of a parameter counts here; the service checks its value. Parameters that the API does not know
-//! are skipped, none may come twice, and no value of a request comes back in an error.
+//! This layer checks only the type of each parameter; the service validates the values. Unknown parameters are ignored,
+//! duplicates are rejected, and errors never echo a value from the request.
 
 mod form;
 #[cfg(test)]

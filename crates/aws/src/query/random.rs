@@ -1,4 +1,4 @@
-//! Random forms: each is read into an input or refused, for operations of every kind.
+//! Property tests for the form decoder: any input is either decoded or rejected, for every kind of operation.
 
 use api::identity::CreateUserInput;
 use proptest::prelude::*;

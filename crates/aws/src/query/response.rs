@@ -1,4 +1,4 @@
-//! Each operation's answer, and the answer to what is refused.
+//! Writes the Query protocol's XML responses and errors.
 
 use api::{Output, Value};
 use bytes::Bytes;
@@ -8,10 +8,9 @@ use super::xml::Xml;
 use crate::aws_service::AwsService;
 use crate::operation::Operation;
 
-/// The type of answers.
 pub(crate) const ANSWER_MEDIA_TYPE: &str = "text/xml";
 
-/// The answer of an operation, in the envelope that every answer has.
+/// Writes an operation's response in the standard envelope.
 pub(crate) fn answered(operation: Operation, output: &dyn Output, request_id: &str) -> Bytes {
     let mut out = Xml::default();
     out.is_precise = operation.service() == AwsService::CloudWatch;
@@ -28,7 +27,7 @@ pub(crate) fn answered(operation: Operation, output: &dyn Output, request_id: &s
     out.finish()
 }
 
-/// The answer to a refused request.
+/// Writes an error response.
 pub(crate) fn refused(service: AwsService, error: &ApiError, request_id: &str) -> Bytes {
     let mut out = Xml::default();
     out.open_root("ErrorResponse", service.namespace());

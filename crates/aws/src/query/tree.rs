@@ -1,6 +1,6 @@
-//! The parameters of a form, read like any other structure.
+//! Decodes form parameters into an operation's input.
 //!
-//! The parts of the parameters' names make a tree. The table of a message says what its members are.
+//! The dot-separated parameter names form a tree, which is matched against the message's field table.
 
 use api::{Field, Input, Message, Slot};
 use base64::Engine;
@@ -8,32 +8,32 @@ use base64::engine::general_purpose::STANDARD;
 use types::{Plaintext, Timestamp};
 use zeroize::Zeroizing;
 
-/// Parts of a parameter's name. The deepest has nine:
+/// Maximum number of segments in a parameter name. The deepest name in the APIs has nine:
 /// `MetricDataQueries.member.1.MetricStat.Metric.Dimensions.member.1.Name`.
 const DEPTH: usize = 9;
-/// Part in the name of an entry of a list, or of a map, before its number.
+/// The name segments that precede the index of a list item or a map entry.
 const OF_LIST: &str = "member";
 const OF_MAP: &str = "entry";
 
-/// A parameter of a request. Its value may be a secret.
+/// A request parameter. The value may be secret.
 pub(super) struct Parameter {
     pub(super) name: String,
     pub(super) value: Zeroizing<String>,
 }
 
-/// The parameters of a request in the order of their names' parts, so that those of one structure stand together. They
-/// take no more memory than their texts and a little for each, however deep their names are.
+/// A request's parameters, sorted by name segment so that the fields of a structure are adjacent. Memory use is the
+/// text plus a small overhead per parameter, regardless of nesting depth.
 pub(super) struct Parameters(Vec<Parameter>);
 
-/// A text, or more parameters whose names go on.
+/// A subtree: either a single value or the parameters that share a name prefix.
 #[derive(Clone, Copy)]
 pub(super) struct Tree<'a> {
     parameters: &'a [Parameter],
-    /// Place in the names behind the parts that they have in common. A text's name has ended before it.
+    /// Byte offset just past the common name prefix. For a leaf it is beyond the end of the name.
     from: usize,
 }
 
-/// Reasons why parameters are no input. They repeat nothing of them.
+/// An error decoding parameters. The messages never echo the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Unfit {
     #[error("The request has a parameter whose name is none.")]
@@ -49,7 +49,7 @@ impl Parameter {
         self.name.split('.').all(|part| !part.is_empty()) && self.name.split('.').nth(DEPTH).is_none()
     }
 
-    /// Tells whether `other` is in the place of this one, or inside.
+    /// Returns whether `other` has the same name as this parameter or is nested under it.
     fn holds(&self, other: &Self) -> bool {
         other.name.strip_prefix(&self.name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     }
@@ -61,7 +61,7 @@ impl Parameters {
             return Err(Unfit::Name);
         }
         all.sort_unstable_by(|one, other| one.name.split('.').cmp(other.name.split('.')));
-        // Parameters inside another one come right behind it.
+        // After sorting, nested parameters directly follow their parent.
         match all.windows(2).any(|pair| matches!(pair, [one, next] if one.holds(next))) {
             true => Err(Unfit::Twice),
             false => Ok(Self(all)),
@@ -98,7 +98,7 @@ impl<'a> Tree<'a> {
         self.text()?.parse().map_err(|_| Unfit::Type)
     }
 
-    /// A moment in ISO 8601.
+    /// Parses an ISO 8601 timestamp.
     fn moment(self) -> Result<Timestamp, Unfit> {
         let moment: jiff::Timestamp = self.text()?.parse().map_err(|_| Unfit::Type)?;
         u64::try_from(moment.as_millisecond()).map(Timestamp::from_millis).map_err(|_| Unfit::Type)
@@ -112,9 +112,9 @@ impl<'a> Tree<'a> {
         Ok(self.members()?.find(|(given, _)| *given == name).map(|(_, member)| member))
     }
 
-    /// The entries of a list, in the order of their numbers.
+    /// Returns the entries of a list or map, ordered by index.
     fn entries(self) -> Result<Vec<Self>, Unfit> {
-        // SDKs write an empty list so.
+        // SDKs encode an empty list as an empty value.
         if self.text() == Ok("") {
             return Ok(Vec::new());
         }
@@ -129,7 +129,7 @@ impl<'a> Tree<'a> {
     }
 }
 
-/// The members of a structure with the next part of their names.
+/// An iterator over a structure's fields, yielding each name segment and its subtree.
 struct Members<'a>(Tree<'a>);
 
 impl<'a> Iterator for Members<'a> {
@@ -146,16 +146,13 @@ impl<'a> Iterator for Members<'a> {
     }
 }
 
-/// A number of a list's entry, in the one form it has.
+/// Parses a 1-based list index. Only the canonical decimal form is accepted.
 fn position(text: &str) -> Result<u32, Unfit> {
     let number: u32 = text.parse().map_err(|_| Unfit::Name)?;
     if number > 0 && number.to_string() == text { Ok(number) } else { Err(Unfit::Name) }
 }
 
-/// Reads a structure into an input, by the table of its message.
-///
-/// # Errors
-/// [`Unfit`], also where a list or a member is not of its type. Members that the API does not know are skipped.
+/// Decodes a structure into `input` using the field table of `message`. Unknown fields are ignored.
 pub(super) fn read(tree: Tree<'_>, message: &Message, input: &mut dyn Input) -> Result<(), Unfit> {
     for (name, member) in tree.members()? {
         let Some(place) = message.fields.iter().position(|field| field.name == name) else { continue };

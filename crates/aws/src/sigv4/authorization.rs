@@ -1,4 +1,4 @@
-//! The `Authorization` header of a signed request.
+//! Parses the `Authorization` header of a signed request.
 
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
@@ -6,20 +6,20 @@ use types::{ApiError, ErrorCode};
 
 use super::{ALGORITHM, TERMINATOR};
 
-/// The header's parts, each of the right form.
+/// The components of a syntactically valid header.
 #[derive(Debug)]
 pub(super) struct Authorization<'a> {
     pub(super) access_key: &'a str,
     pub(super) date: &'a str,
     pub(super) region: &'a str,
     pub(super) service: &'a str,
-    /// Lower case, sorted, each once.
+    /// Lowercase, sorted and unique.
     pub(super) signed_headers: Vec<&'a str>,
     pub(super) signature: [u8; 32],
 }
 
 impl<'a> Authorization<'a> {
-    /// Reads the one header of `headers`.
+    /// Parses the `Authorization` header, which must occur exactly once.
     pub(super) fn from_headers(headers: &'a HeaderMap) -> Result<Self, ApiError> {
         let mut all = headers.get_all(AUTHORIZATION).iter();
         let Some(header) = all.next() else { return Err(ErrorCode::MissingAuthenticationToken.into()) };
@@ -30,8 +30,8 @@ impl<'a> Authorization<'a> {
         Self::parse(text)
     }
 
-    /// Reads `AWS4-HMAC-SHA256 Credential=.../.../.../.../aws4_request, SignedHeaders=a;b, Signature=<hex>`. No text
-    /// of the header is echoed.
+    /// Parses `AWS4-HMAC-SHA256 Credential=.../.../.../.../aws4_request, SignedHeaders=a;b, Signature=<hex>`. Errors
+    /// never echo the header.
     fn parse(text: &'a str) -> Result<Self, ApiError> {
         let (algorithm, parameters) = text.trim().split_once(' ').unwrap_or((text, ""));
         if algorithm != ALGORITHM {
@@ -100,7 +100,7 @@ pub(super) fn invalid(text: &'static str) -> ApiError {
     ApiError::new(ErrorCode::InvalidSignature, text)
 }
 
-/// The answer to every signature that does not match. It does not tell which part of the request is the reason.
+/// Returns the error for any signature mismatch. It does not reveal which part of the request differs.
 pub(super) fn mismatch() -> ApiError {
     invalid(
         "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access \

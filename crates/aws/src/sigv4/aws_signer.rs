@@ -1,4 +1,4 @@
-//! Requests signed by AWS's own signer.
+//! Test requests signed by the AWS SDK's signer.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -13,7 +13,6 @@ pub(crate) const NOW: Timestamp = Timestamp::from_millis(1_727_176_691_830);
 pub(crate) const ACCESS_KEY: &str = "AKIAIOSFODNN7EXAMPLE";
 pub(crate) const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 
-/// A request before it is signed.
 #[derive(Clone, Debug)]
 pub(crate) struct Draft {
     pub(crate) method: &'static str,
@@ -23,7 +22,7 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    /// A request as an SDK sends it to Secrets Manager.
+    /// Returns a typical SDK request to Secrets Manager.
     pub(crate) fn usual() -> Self {
         let headers = [
             ("host", "localhost:7400"),

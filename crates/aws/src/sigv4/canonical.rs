@@ -8,19 +8,19 @@ use sha2::{Digest, Sha256};
 use super::signed_request::Received;
 use super::{ALGORITHM, TERMINATOR};
 
-/// Everything but letters, digits and `-._~`.
+/// Characters to percent-encode: everything except letters, digits and `-._~`.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-/// Unreserved characters of paths, which keep their slashes.
+/// Characters to percent-encode in paths, where slashes are preserved.
 const RESERVED_IN_PATH: &AsciiSet = &RESERVED.remove(b'/');
 
-/// A SHA-256 in lower-case hexadecimal digits.
+/// Returns the SHA-256 digest in lowercase hex.
 pub(super) fn hex_sha256(bytes: &[u8]) -> [u8; 64] {
     let mut digits = [0; 64];
     hex::encode_to_slice(Sha256::digest(bytes), &mut digits).expect("64 digits for 32 bytes");
     digits
 }
 
-/// The request in the one form that client and server agree on.
+/// Builds the canonical request, which the client and the server must derive identically.
 pub(super) fn canonical_request(received: &Received<'_>, signed_headers: &[&str], payload_hash: &[u8; 64]) -> Vec<u8> {
     let mut out = Vec::with_capacity(512);
     out.extend_from_slice(received.method.as_bytes());
@@ -44,13 +44,13 @@ pub(super) fn canonical_request(received: &Received<'_>, signed_headers: &[&str]
     out
 }
 
-/// Number of lines in the canonical request.
+/// Returns the number of lines in the canonical request.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn canonical_lines(received: &Received<'_>, signed_headers: &[&str]) -> usize {
     canonical_request(received, signed_headers, &hex_sha256(received.body)).split(|byte| *byte == b'\n').count()
 }
 
-/// Text that the signature is the HMAC of.
+/// Builds the string to sign, which is the input of the signature's HMAC.
 pub(super) fn string_to_sign(date: &[u8; 16], day: &[u8; 8], region: &str, service: &str, canonical: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(192);
     for part in [ALGORITHM.as_bytes(), b"\n", date, b"\n", day, b"/", region.as_bytes(), b"/", service.as_bytes(), b"/"]
@@ -63,7 +63,7 @@ pub(super) fn string_to_sign(date: &[u8; 16], day: &[u8; 8], region: &str, servi
     out
 }
 
-/// Resolves `.`, `..` (RFC 3986, 5.2.4) and empty segments, then encodes the path as it came once more.
+/// Removes `.`, `..` (RFC 3986, 5.2.4) and empty segments, then percent-encodes the already encoded path a second time.
 fn write_path(out: &mut Vec<u8>, path: &str) {
     if path.is_empty() || path == "/" {
         return out.push(b'/');
@@ -85,7 +85,7 @@ fn write_path(out: &mut Vec<u8>, path: &str) {
     }
 }
 
-/// Encodes names and values anew and sorts the pairs by them.
+/// Re-encodes names and values and sorts the pairs by their encoded form.
 fn write_query(out: &mut Vec<u8>, query: &str) {
     let mut pairs: Vec<(String, String)> = query
         .split('&')
@@ -109,18 +109,18 @@ fn encoded_anew(text: &str) -> String {
     percent_encode(&decoded, RESERVED).to_string()
 }
 
-/// One line: all values of the header in the order they came, trimmed, runs of spaces as one.
+/// Writes one header line: all values in the order received, trimmed, with runs of spaces collapsed.
 fn write_header(out: &mut Vec<u8>, received: &Received<'_>, name: &str) {
     out.extend_from_slice(name.as_bytes());
     out.push(b':');
     let mut values = received.headers.get_all(name).iter().map(http::HeaderValue::as_bytes).peekable();
-    // HTTP/2 has `:authority` in the place of `Host`.
+    // HTTP/2 uses `:authority` instead of `Host`.
     let authority = received.authority.filter(|_| name == "host" && values.peek().is_none());
     for (position, value) in values.chain(authority.map(str::as_bytes)).enumerate() {
         if position > 0 {
             out.push(b',');
         }
-        // Runs of spaces are rare, and tokens of sessions long.
+        // Copy whole words: runs of spaces are rare and session tokens are long.
         let words = value.trim_ascii().split(|byte| *byte == b' ').filter(|word| !word.is_empty());
         for (position, word) in words.enumerate() {
             if position > 0 {

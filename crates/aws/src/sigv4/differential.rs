@@ -1,4 +1,4 @@
-//! AWS's own signer against the verifier.
+//! Differential tests of the verifier against the AWS SDK's signer.
 
 use std::sync::Arc;
 
@@ -62,7 +62,7 @@ prop_compose! {
     }
 }
 
-/// One byte of something that is signed, changed into another that does not fold into the same form.
+/// Makes a minimal change to a signed part of the request, in a way that canonicalization does not undo.
 fn mutate(head: &mut Parts, body: &mut Vec<u8>, which: usize, at: usize) {
     let changed = |text: &str| {
         let mut bytes = text.as_bytes().to_vec();

@@ -1,9 +1,8 @@
-//! AWS Signature Version 4, the verifier's half, in the header form.
+//! Verification of AWS Signature Version 4 (SigV4) in the `Authorization` header.
 //!
-//! [`SignedRequest::parse`] does all that needs no secret and answers a value that is whole: what remains is one
-//! HMAC and a comparison in constant time, when the service has found the key. The rules are those of "Create a
-//! signed AWS API request" in the IAM user guide, for services other than S3; the vectors of the AWS test suite and
-//! AWS's own signer are the tests.
+//! [`SignedRequest::parse`] performs every check that needs no secret. Once the service has looked up the access key,
+//! only one HMAC and a constant-time comparison remain. The rules follow "Create a signed AWS API request" in the IAM
+//! User Guide, for services other than S3. The tests use the vectors of the AWS test suite and the AWS SDK's signer.
 
 mod authorization;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Random headers: each request is verified or refused.
+//! Property tests with random headers: every request is either verified or rejected.
 
 use http::{HeaderName, HeaderValue, Method, Request};
 use proptest::prelude::*;
@@ -44,7 +44,7 @@ proptest! {
     ) {
         let uri = if target.is_empty() { "*".to_owned() } else { target };
         let mut request = Request::new(());
-        // Others do not get past the HTTP server.
+        // The HTTP server rejects invalid URIs before they get here.
         if let Ok(uri) = uri.parse() {
             *request.uri_mut() = uri;
         }

@@ -1,4 +1,4 @@
-//! The moment that a request was signed at.
+//! Parses and checks the signing time of a request.
 
 use http::HeaderMap;
 use http::header::DATE;
@@ -9,7 +9,7 @@ use types::{ApiError, ErrorCode, Timestamp, limits};
 
 use super::authorization::incomplete;
 
-/// The date of a signature: as text for the string to sign, and as a moment.
+/// The signing time, both as text for the string to sign and as a timestamp.
 #[derive(Debug)]
 pub(super) struct SignedDate {
     /// `YYYYMMDDTHHMMSSZ`.
@@ -18,7 +18,7 @@ pub(super) struct SignedDate {
 }
 
 impl SignedDate {
-    /// Reads `X-Amz-Date`, or `Date` when there is none.
+    /// Parses `X-Amz-Date`, falling back to `Date`.
     pub(super) fn from_headers(headers: &HeaderMap) -> Result<Self, ApiError> {
         let mut dates = headers.get_all("x-amz-date").iter().chain(headers.get_all(DATE));
         let Some(date) = dates.next() else {
@@ -54,18 +54,18 @@ impl SignedDate {
         Self::iso_basic(&iso_basic(at))
     }
 
-    /// `YYYYMMDDTHHMMSSZ`, as in the string to sign.
+    /// Returns `YYYYMMDDTHHMMSSZ`, as used in the string to sign.
     pub(super) fn text(&self) -> &[u8; 16] {
         &self.text
     }
 
-    /// `YYYYMMDD`, as in the credential scope.
+    /// Returns `YYYYMMDD`, as used in the credential scope.
     pub(super) fn day(&self) -> [u8; 8] {
         let [y1, y2, y3, y4, m1, m2, d1, d2, ..] = self.text;
         [y1, y2, y3, y4, m1, m2, d1, d2]
     }
 
-    /// Refuses a date that is too far from `now`, with the texts that SDKs correct their clock by.
+    /// Rejects a date that is too far from `now`. SDKs recognize these messages and correct their clock skew.
     pub(super) fn check_against(&self, now: Timestamp) -> Result<(), ApiError> {
         let age = limits::SIGNATURE_AGE;
         let minutes = age.as_secs() / 60;
@@ -90,7 +90,7 @@ impl SignedDate {
     }
 }
 
-/// `YYYYMMDDTHHMMSSZ` of a moment; empty beyond the year 9999.
+/// Formats `at` as `YYYYMMDDTHHMMSSZ`. Returns an empty string after the year 9999.
 fn iso_basic(at: Timestamp) -> String {
     let at = i64::try_from(at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     at.map(|at| at.strftime("%Y%m%dT%H%M%SZ").to_string()).unwrap_or_default()

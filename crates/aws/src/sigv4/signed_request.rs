@@ -1,4 +1,4 @@
-//! A signature whose form, date and scope are right, and that waits for its key's secret.
+//! A signed request that has passed the syntax, date and scope checks and awaits verification with the secret key.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::signing_keys::{KeyName, SigningKeys, hmac_sha256};
 
 const SESSION_TOKEN: &str = "x-amz-security-token";
 
-/// A request as it came, whole.
+/// A request as received, including its complete body.
 #[derive(Clone, Copy)]
 pub(crate) struct Received<'a> {
     pub(super) method: &'a str,
@@ -29,7 +29,6 @@ pub(crate) struct Received<'a> {
 }
 
 impl<'a> Received<'a> {
-    /// Puts a request's head and its whole body together.
     pub(crate) fn new(head: &'a Parts, body: &'a [u8]) -> Self {
         Self {
             method: head.method.as_str(),
@@ -42,7 +41,7 @@ impl<'a> Received<'a> {
     }
 }
 
-/// Scope that a signature must have.
+/// The credential scope and time that a signature must match.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Expected<'a> {
     pub(crate) service: &'static str,
@@ -50,7 +49,7 @@ pub(crate) struct Expected<'a> {
     pub(crate) now: Timestamp,
 }
 
-/// A signed request that lacks nothing but the secret of its access key.
+/// A parsed signature that needs only the secret access key to be verified.
 pub(crate) struct SignedRequest {
     access_key: AccessKeyId,
     day: [u8; 8],
@@ -63,11 +62,12 @@ pub(crate) struct SignedRequest {
 }
 
 impl SignedRequest {
-    /// Checks all that needs no secret, in AWS's order: form, date, scope, what is signed, payload.
+    /// Runs every check that needs no secret, in the same order as AWS: syntax, date, scope, signed headers, payload
+    /// hash.
     ///
     /// # Errors
-    /// MissingAuthenticationToken, IncompleteSignature or InvalidSignature; UnrecognizedClient for an access key id
-    /// that none can have.
+    /// MissingAuthenticationToken, IncompleteSignature or InvalidSignature. UnrecognizedClient if the access key ID is
+    /// malformed.
     pub(crate) fn parse(
         received: &Received<'_>,
         expected: &Expected<'_>,
@@ -117,7 +117,7 @@ impl SignedRequest {
         })
     }
 
-    /// The region that the request was signed for, one of the expected ones.
+    /// Returns the region in the credential scope, which is one of the expected regions.
     pub(crate) fn region(&self) -> &Region {
         &self.region
     }
@@ -154,7 +154,7 @@ impl SignatureCheck for SignedRequest {
     }
 }
 
-/// The token of a session, of which a request has one at most.
+/// Returns the session token. A request with more than one is rejected.
 fn session_token(headers: &HeaderMap) -> Result<Option<Box<str>>, ApiError> {
     let mut tokens = headers.get_all(SESSION_TOKEN).iter();
     match (tokens.next(), tokens.next()) {
@@ -176,10 +176,11 @@ fn is_presigned(query: &str) -> bool {
     query.split('&').any(|pair| pair.starts_with("X-Amz-Algorithm=") || pair.starts_with("X-Amz-Signature="))
 }
 
-/// The first header that a signature must cover and does not. These are `host` and all headers that AWS or Conclave
-/// gives a meaning: a proxy on the way must not be able to ask for a weaker read than the sender. The user agent is
-/// exempt because proxies and SDKs rewrite it. `content-type` is exempt because the SDKs for PHP and JavaScript 2 do
-/// not sign it, and only the refusal of other protocols depends on it.
+/// Returns the first header that must be signed but is not.
+///
+/// `host` and every header that is meaningful to AWS or Conclave must be signed, so that a proxy cannot request weaker
+/// read consistency than the sender did. The user agent is exempt because proxies and SDKs rewrite it. `content-type`
+/// is exempt because the PHP and JavaScript v2 SDKs do not sign it, and it is used only to reject other protocols.
 fn unsigned_header<'a>(received: &Received<'a>, authorization: &Authorization<'_>) -> Option<&'a str> {
     if !authorization.signs("host") {
         return Some("host");

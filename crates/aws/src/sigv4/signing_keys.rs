@@ -1,4 +1,4 @@
-//! Keys derived from the secrets of access keys, kept for the day they are good for.
+//! A cache of signing keys, which are derived from secret access keys and valid for one day.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::TERMINATOR;
 
-/// Scope of a derived key. A key whose secret was changed has another `changed_at`.
+/// The cache key of a signing key. `changed_at` changes whenever the secret does.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct KeyName {
     pub(super) access_key: AccessKeyId,
@@ -22,7 +22,7 @@ pub(super) struct KeyName {
     pub(super) service: &'static str,
 }
 
-/// A bounded cache of derived keys, zeroed when they leave it.
+/// A bounded cache of signing keys. Evicted keys are zeroized.
 pub(crate) struct SigningKeys {
     cached: RwLock<Cached>,
     decoy: Arc<SecretBytes>,
@@ -35,13 +35,12 @@ struct Cached {
 }
 
 impl SigningKeys {
-    /// An empty cache.
     pub(crate) fn new() -> Self {
         Self { cached: RwLock::default(), decoy: Arc::new(SecretBytes::copy_from(&[0; 32])) }
     }
 
-    /// The derived key of `name`. Only the service names access keys, and only existing ones. So the cache is bounded
-    /// by their number, and by [`limits::SIGNING_KEYS`].
+    /// Returns the signing key for `name`, deriving it on a cache miss. The service calls this only for access keys
+    /// that exist, so the cache is bounded by their number as well as by [`limits::SIGNING_KEYS`].
     pub(super) fn key(&self, name: KeyName, secret: &[u8]) -> Arc<SecretBytes> {
         if let Some(key) = self.cached.read().unwrap_or_else(PoisonError::into_inner).keys.get(&name) {
             return key.clone();
@@ -51,7 +50,7 @@ impl SigningKeys {
         key
     }
 
-    /// A key that signs nothing, for the same work on behalf of access keys that do not exist.
+    /// Returns a dummy key, so that verification takes the same work for an access key that does not exist.
     pub(super) fn decoy(&self) -> Arc<SecretBytes> {
         self.decoy.clone()
     }
@@ -64,7 +63,8 @@ impl fmt::Debug for SigningKeys {
 }
 
 impl Cached {
-    /// To derive again costs microseconds, so a new day and a full cache both start from nothing.
+    /// Inserts a key, first clearing the cache if it is full or a new day has begun. Re-deriving a key takes only
+    /// microseconds.
     fn insert(&mut self, name: KeyName, key: Arc<SecretBytes>) {
         if name.day > self.newest_day || self.keys.len() >= limits::SIGNING_KEYS {
             self.keys.clear();

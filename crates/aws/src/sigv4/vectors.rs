@@ -15,7 +15,7 @@ const SECRET: &[u8] = b"wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 /// 2015-08-30T12:36:00Z.
 const NOW: Timestamp = Timestamp::from_millis(1_440_938_160_000);
 
-/// Rightly signed requests that are refused: a token that came later is not signed.
+/// Correctly signed vectors that Conclave rejects: a session token added after signing is not covered by the signature.
 const REFUSED: [(&str, ErrorCode); 1] = [("post-sts-token/post-sts-header-after", ErrorCode::InvalidSignature)];
 
 #[derive(Deserialize)]
@@ -36,8 +36,8 @@ struct Parsed {
 }
 
 impl Parsed {
-    /// Reads the request as the suite writes it: with characters in the target that HTTP does not allow, and with
-    /// values over several lines, which RFC 9112 (5.2) lets a receiver join by spaces.
+    /// Parses a request in the suite's format. The target may contain characters that HTTP forbids, and header values
+    /// may be folded over several lines, which RFC 9112 (5.2) allows a receiver to join with spaces.
     fn new(vector: &Vector) -> Self {
         let (head, body) = vector.request.split_once("\n\n").unwrap_or((&vector.request, ""));
         let mut lines = head.lines();

@@ -22,7 +22,7 @@ use crate::s3::Bucket;
 
 /// Headers that are fetched from a bucket concurrently.
 const CONCURRENT_HEADERS: usize = 16;
-/// Problems that a summary names.
+/// Maximum number of problems named in a summary.
 const SUMMARIZED_PROBLEMS: usize = 10;
 
 /// The contents of a destination. Subdirectories and files that are not backups are omitted.
@@ -45,7 +45,6 @@ pub struct Found {
     pub cluster: ClusterId,
     /// The epoch and lineage of the state.
     pub founding: Founding,
-    /// Size of the file.
     pub bytes: u64,
     /// Start time of the backup, from its header.
     pub at: Timestamp,
@@ -62,7 +61,7 @@ pub struct Problem {
     pub error: String,
 }
 
-/// An object as a bucket lists it.
+/// An object in a bucket listing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Entry {
     /// The key without the destination's prefix.
@@ -76,7 +75,7 @@ impl Place {
     /// Reads the header of every file in the destination.
     ///
     /// # Errors
-    /// [`PlaceError`] if the destination itself cannot be listed.
+    /// Fails only if the destination itself cannot be listed.
     pub async fn list(&self) -> Result<Listing, PlaceError> {
         let mut listing = match self {
             Self::Directory(directory) => directory::list(directory).await?,
@@ -92,9 +91,6 @@ impl Place {
     }
 
     /// Like [`Self::list`], without the backups of other clusters.
-    ///
-    /// # Errors
-    /// [`PlaceError`] if the destination itself cannot be listed.
     pub async fn list_of(&self, cluster: ClusterId) -> Result<Listing, PlaceError> {
         let mut listing = self.list().await?;
         listing.backups.retain(|found| found.cluster == cluster);
@@ -103,7 +99,7 @@ impl Place {
 }
 
 impl Listing {
-    /// Names the problems on one line, or returns `None` if there are none.
+    /// Summarizes the problems on one line, or returns `None` if there are none.
     pub fn problem_summary(&self) -> Option<String> {
         let mut named: Vec<String> = self.problems.iter().take(SUMMARIZED_PROBLEMS).map(ToString::to_string).collect();
         if self.problems.len() > SUMMARIZED_PROBLEMS {

@@ -1,4 +1,4 @@
-//! Downloads that resume where a connection broke.
+//! Downloads that resume after a connection failure.
 
 use std::io::{self, Read};
 
@@ -13,11 +13,11 @@ use super::request::{Call, STALL_TIMEOUT};
 use super::retry::Retry;
 use crate::error::PlaceError;
 
-/// Chunks that are fetched ahead of the reader. Few, because many readers want only the header.
+/// Number of chunks to prefetch. It is small because many readers need only the header.
 const CHUNKS_AHEAD: usize = 4;
 
 impl Bucket {
-    /// Opens an object for a reader that blocks. Dropping the reader closes the connection.
+    /// Opens an object and returns a blocking reader. Dropping the reader closes the connection.
     ///
     /// If a delete marker hides the object, its newest version is opened.
     pub(super) async fn download(&self, key: &str) -> Result<Box<dyn Read + Send>, PlaceError> {
@@ -67,7 +67,7 @@ struct Transfer {
     etag: Option<String>,
     length: Option<u64>,
     response: Answered,
-    /// Bytes that the reader has been given.
+    /// Bytes delivered to the reader so far.
     position: u64,
     /// Bytes at the start of the response that the reader already has.
     skip: u64,

@@ -8,9 +8,9 @@ use http::Uri;
 use super::Store;
 use crate::error::PlaceError;
 
-/// The region of a store that has none.
+/// The region used if none is configured.
 const DEFAULT_REGION: &str = "us-east-1";
-/// Bytes of a DNS label, and of a bucket name in a host name.
+/// Maximum length of a DNS label, and therefore of a bucket name in a host name.
 const LABEL_BYTES: usize = 63;
 
 /// The position of the bucket name in a URL, as `addressing_style` in `~/.aws/config` selects it.
@@ -30,7 +30,7 @@ pub enum AddressingStyle {
 #[derive(Clone, Debug)]
 pub(super) struct Address {
     scheme: &'static str,
-    /// Host and port of a custom endpoint. The host of AWS depends on the region.
+    /// Host and port of a custom endpoint. For AWS, the host is derived from the region.
     authority: Option<String>,
     pub(super) bucket: String,
     is_virtual: bool,
@@ -93,10 +93,10 @@ impl Address {
         format!("{}://{}", self.scheme, self.target(None).host)
     }
 
-    /// Switches to the region that the store has named, and returns whether that name is valid.
+    /// Switches to the region named by the store. Returns whether that name is valid.
     ///
-    /// This is the only part of a redirect that is followed. The store cannot send requests, and the session token in
-    /// them, to a host of its choice.
+    /// This is the only part of a redirect that is followed, so the store cannot divert requests, and the session token
+    /// in them, to a host of its choice.
     pub(super) fn redirect(&self, region: &str) -> bool {
         let is_valid = is_label(region);
         if is_valid {

@@ -1,4 +1,4 @@
-//! An S3 store in memory, with versioning, Object Lock and injected faults.
+//! An in-memory S3 store for tests, with versioning, Object Lock and fault injection.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::Store;
 
-/// Entries in a page of a version listing.
+/// Entries per page of a version listing.
 const PAGE_ENTRIES: usize = 2;
 
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ pub(super) struct Response {
     status: u16,
     headers: Vec<(&'static str, String)>,
     body: Vec<u8>,
-    /// Bytes of the body after which the connection closes.
+    /// Number of body bytes sent before the connection is closed.
     cut_after: usize,
 }
 
@@ -214,7 +214,7 @@ pub(super) struct Fake {
 }
 
 impl Fake {
-    /// Starts a store. `fault` may respond in its place.
+    /// Starts a store. `fault` may override any response.
     pub(super) async fn start(
         mut fault: impl FnMut(&Request, &mut State) -> Option<Response> + Send + 'static,
     ) -> Self {

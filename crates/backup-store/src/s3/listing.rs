@@ -12,12 +12,11 @@ use super::response::{Element, root, text};
 use super::versioning::Versions;
 use crate::error::PlaceError;
 
-/// Pages of one listing. S3 returns up to 1,000 objects in each.
+/// Maximum pages per listing. S3 returns up to 1,000 objects per page.
 pub(super) const MAX_LISTING_PAGES: usize = 1_000;
-/// Objects, or object versions, in one listing.
+/// Maximum objects or object versions per listing.
 pub(super) const MAX_LISTED_OBJECTS: usize = 250_000;
 
-/// An entry of a listing.
 #[derive(Debug)]
 pub(super) struct Object {
     pub(super) key: String,

@@ -1,7 +1,7 @@
-//! Backups in a bucket of an S3-compatible store.
+//! Backups in an S3-compatible bucket.
 //!
-//! Requests use the plainest form of S3, so that every store accepts them: checksums are in headers, and no body is
-//! chunked or has a trailer. An object appears only with the last request of its upload.
+//! Requests use only basic S3 features, so that every store accepts them: checksums are in headers, and bodies use
+//! neither chunked encoding nor trailers. An object becomes visible only with the last request of its upload.
 //!
 //! The `object_store` crate cannot replace this client. As of 0.14 it cannot list object versions or delete one, which
 //! retention needs in versioned and locked buckets. It also cannot list abandoned uploads or follow a region redirect.
@@ -42,32 +42,31 @@ use crate::listing::Entry;
 pub use self::endpoint::AddressingStyle;
 pub use self::sigv4::Credentials;
 
-/// Beginning of the address of a bucket.
+/// The URL scheme of a bucket destination.
 pub(crate) const SCHEME: &str = "s3://";
 
-/// Tells whether an address that a host stands for may be connected to.
+/// Decides whether a connection to a host's resolved address is allowed.
 pub type MayReach = Arc<dyn Fn(&str, SocketAddr) -> bool + Send + Sync>;
 
-/// The server of a bucket.
+/// Connection settings for an S3-compatible store.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
-    /// `https://host[:port]`, or `http://` for a store without TLS; AWS's own if absent.
+    /// `https://host[:port]`, or `http://` for a store without TLS. Defaults to AWS.
     pub endpoint: Option<String>,
     /// The region to try first. The store may redirect to another.
     pub region: Option<String>,
-    /// Authorities that its certificate may be of, in PEM; those of the system if absent.
+    /// Trusted CA certificates in PEM format. Defaults to the system trust store.
     pub authorities: Option<String>,
-    /// The position of the bucket name in URLs.
     pub addressing_style: AddressingStyle,
     /// The proxies between this machine and the store.
     pub proxies: Proxies,
 }
 
-/// A part of a bucket: all objects whose names begin with a prefix.
+/// The objects under one prefix of a bucket.
 #[derive(Clone)]
 pub struct Bucket {
     address: Address,
-    /// Empty, or with a slash at its end.
+    /// Empty, or ends with a slash.
     prefix: String,
     authorities: Option<String>,
     proxies: Proxies,
@@ -82,10 +81,11 @@ impl fmt::Debug for Bucket {
 }
 
 impl Bucket {
-    /// The bucket of an address `s3://bucket/prefix`.
+    /// Parses an address of the form `s3://bucket/prefix`.
     ///
     /// # Errors
-    /// [`PlaceError::Address`], and [`PlaceError::Settings`] for an invalid endpoint or region.
+    /// Returns [`PlaceError::Address`] for an invalid address, and [`PlaceError::Settings`] for an invalid endpoint or
+    /// region.
     pub fn new(
         address: &str,
         store: &Store,
@@ -128,7 +128,7 @@ impl Bucket {
         Box::pin(self.upload(&self.object(name), &of_cluster, pieces, barrier)).await
     }
 
-    /// Lists the objects directly under the prefix, whatever their names are.
+    /// Lists all objects directly under the prefix, regardless of their names.
     pub(crate) async fn list(&self) -> Result<Vec<Entry>, PlaceError> {
         let entries = Box::pin(self.objects(&self.prefix)).await?.into_iter().filter_map(|object| {
             let name = object.key.strip_prefix(&self.prefix).filter(|name| !name.is_empty() && !name.contains('/'))?;

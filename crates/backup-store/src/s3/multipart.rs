@@ -1,6 +1,6 @@
-//! Cuts a backup into parts, and keeps its source alive while the store is busy.
+//! Splits a backup into upload parts, and keeps its source alive while the store is busy.
 //!
-//! A node aborts a backup whose reader takes nothing for a minute, and a part can take much longer on a slow link.
+//! A node aborts a backup whose reader stalls for a minute, and uploading a part can take much longer on a slow link.
 //! Reading ahead at full speed would only fill the buffer and then stall too, so the source is read at a trickle.
 
 use std::pin::pin;
@@ -13,19 +13,18 @@ use types::limits;
 use crate::destination::{Pieces, Written};
 use crate::error::PlaceError;
 
-/// Bytes of a part. A store accepts 10,000 parts, and some require that all but the last have the same size.
+/// Part size. A store accepts up to 10,000 parts, and some require all but the last to have the same size.
 pub(super) const PART_BYTES: usize = if cfg!(test) { 128 } else { 16 << 20 };
-/// Pause between two reads of the trickle. Several pieces wait in the node's buffers, and each must leave within
+/// Interval between trickle reads. Several chunks wait in the node's buffers, and each must be consumed within
 /// [`limits::BACKUP_READ_TIMEOUT`].
 const TRICKLE_PAUSE: Duration = Duration::from_secs(limits::BACKUP_READ_TIMEOUT.as_secs() / 6);
-/// Bytes of each read of the trickle.
+/// Size of each trickle read.
 const TRICKLE_BYTES: usize = limits::SNAPSHOT_CHUNK_BYTES;
-/// Bytes by which the store may fall behind the trickle.
+/// Maximum bytes by which the upload may fall behind the trickle.
 const MAX_BUFFERED_BYTES: usize = 64 << 20;
 
-/// The parts of a backup.
 pub(super) struct Parts {
-    /// `None` after the last piece.
+    /// `None` once the source is exhausted.
     pieces: Option<Pieces>,
     buffer: BytesMut,
     written: Written,
@@ -71,7 +70,7 @@ impl Parts {
         self.written
     }
 
-    /// Reads until the buffer has `bytes` or the source is exhausted. Cancelling it loses nothing.
+    /// Reads until the buffer has `bytes` or the source is exhausted. This method is cancel safe.
     async fn fill(&mut self, bytes: usize) -> Result<(), PlaceError> {
         while self.buffer.len() < bytes
             && let Some(pieces) = &mut self.pieces

@@ -22,17 +22,16 @@ use crate::error::PlaceError;
 
 /// Time without progress after which a request without a body, or a download, fails.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_mins(1);
-/// The same for a request with a body. Buffers on the way hide the progress of its last megabytes, and a store may take
-/// minutes to assemble a large object.
+/// Stall timeout for a request with a body. Network buffers hide the progress of the last megabytes, and a store may
+/// take minutes to assemble a large object.
 const UPLOAD_STALL_TIMEOUT: Duration = Duration::from_mins(5);
-/// Time to receive an XML response.
+/// Timeout for receiving an XML response.
 const DOCUMENT_TIMEOUT: Duration = Duration::from_mins(10);
-/// Bytes of an XML response, such as a page of a listing.
+/// Maximum size of an XML response, such as a listing page.
 const DOCUMENT_BYTES: usize = 8 << 20;
-/// Bytes of an error response. Only the status of a longer one is reported.
+/// Maximum size of an error response. For a larger one, only the status is reported.
 const ERROR_BYTES: usize = 64 << 10;
 
-/// One request.
 pub(super) struct Call<'a> {
     pub(super) method: Method,
     /// The key of the object; `None` for the bucket itself.
@@ -55,14 +54,14 @@ pub(super) struct Document {
     pub(super) version: Option<String>,
 }
 
-/// Checksums of the body of a request.
+/// Checksums of a request body.
 struct Sums {
     md5: String,
     sha256: String,
 }
 
 impl Sums {
-    /// Computes them off the runtime's threads: a part takes some time.
+    /// Computes the checksums on a blocking thread, because hashing a part is slow.
     async fn of(body: &Bytes) -> Result<Self, PlaceError> {
         let body = body.clone();
         blocking(move || {
@@ -176,7 +175,7 @@ impl Bucket {
         let mut insert = |name: &'static str, value: &str| {
             let invalid = |_| PlaceError::Settings("the store's access key contains a control character".to_owned());
             let mut value = HeaderValue::from_str(value).map_err(invalid)?;
-            // Signatures and tokens are among them.
+            // Header values include signatures and tokens.
             value.set_sensitive(true);
             request.headers_mut().insert(HeaderName::from_static(name), value);
             Ok::<_, PlaceError>(())
@@ -208,7 +207,7 @@ pub(super) fn version_of(response: &Answered) -> Option<String> {
     response.header("x-amz-version-id").filter(|id| !id.is_empty()).map(str::to_owned)
 }
 
-/// Parses a response off the runtime's threads: the store decides how large it is.
+/// Parses a response on a blocking thread, because the store controls its size.
 pub(super) async fn parse(document: String) -> Result<Vec<Element>, PlaceError> {
     blocking(move || elements(&document).ok_or(PlaceError::Answer)).await
 }

@@ -1,18 +1,18 @@
-//! The answers of a store: small documents in XML.
+//! A minimal parser for the XML responses of an S3 store.
 
 use http::StatusCode;
 use xmlparser::{ElementEnd, Token, Tokenizer};
 
 use crate::error::PlaceError;
 
-/// Characters of a store's words that are told.
+/// Maximum characters of a store's error message that are reported.
 const TOLD_CHARS: usize = 300;
-/// Elements within each other. S3's own answers have five at the most.
+/// Maximum nesting depth. S3's own responses have at most five levels.
 const DEPTH: usize = 32;
-/// Elements of a document. A full page of a listing has 1,000 objects with about a dozen each.
+/// Maximum elements per document. A full listing page has 1,000 objects with about a dozen elements each.
 const MAX_ELEMENTS: usize = 32_768;
 
-/// An element with its text, and the elements in it.
+/// An XML element with its text and children.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Element {
     pub(super) name: String,
@@ -21,18 +21,18 @@ pub(super) struct Element {
 }
 
 impl Element {
-    /// The text of an element in this one.
+    /// Returns the text of the first child with this name.
     pub(super) fn member(&self, name: &str) -> Option<&str> {
         text(&self.within, name)
     }
 }
 
-/// The elements below the outermost one, or that one itself if it is an error; `None` for a text that is no document.
+/// Returns the children of the root element, or the root itself if it is an `Error`. Returns `None` for invalid XML.
 pub(super) fn elements(document: &str) -> Option<Vec<Element>> {
     let (mut open, mut count) = (vec![Element::default()], 0);
     for token in Tokenizer::from(document.trim_start()) {
         match token.ok()? {
-            // Deeper ones would take the whole stack when they are dropped.
+            // Dropping a more deeply nested tree could overflow the stack.
             Token::ElementStart { .. } if open.len() > DEPTH || count == MAX_ELEMENTS => return None,
             Token::ElementStart { local, .. } => {
                 count += 1;
@@ -64,12 +64,12 @@ pub(super) fn text<'a>(elements: &'a [Element], name: &str) -> Option<&'a str> {
     elements.iter().find(|element| element.name == name).map(|element| &*element.text)
 }
 
-/// Returns the region that an error response names as the bucket's.
+/// Returns the bucket's region from an error response.
 pub(super) fn region(response: &[u8]) -> Option<String> {
     Some(elements(str::from_utf8(response).ok()?)?.pop()?.member("Region")?.to_owned())
 }
 
-/// The refusal in an answer.
+/// Converts an error response to a [`PlaceError`].
 pub(super) fn refusal(status: StatusCode, answer: &[u8]) -> PlaceError {
     let error = str::from_utf8(answer).ok().and_then(elements).and_then(|mut all| all.pop());
     let member = |name| error.as_ref().and_then(|error| error.member(name)).filter(|told| !told.is_empty());

@@ -8,11 +8,11 @@ use net::FetchError;
 
 use crate::error::PlaceError;
 
-/// Attempts at one request.
+/// Maximum attempts per request.
 pub(super) const ATTEMPTS: u32 = 5;
-/// Longest pause before the second attempt. It doubles with each attempt.
+/// Maximum backoff before the second attempt. It doubles with each attempt.
 const FIRST_PAUSE: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 500 });
-/// S3 error codes that are transient whatever their status.
+/// S3 error codes that are transient regardless of the HTTP status.
 const TRANSIENT_CODES: [&str; 14] = [
     "BadDigest",
     "BandwidthLimitExceeded",
@@ -30,7 +30,7 @@ const TRANSIENT_CODES: [&str; 14] = [
     "TooManyRequestsException",
 ];
 
-/// Counts the failed attempts at one request.
+/// Counts the failed attempts of one request.
 #[derive(Default)]
 pub(super) struct Retry {
     failures: u32,
@@ -46,7 +46,7 @@ impl Retry {
         Ok(())
     }
 
-    /// Waits for the next attempt. Returns false at once if there is none left.
+    /// Waits for the next attempt. Returns false immediately if no attempts are left.
     pub(super) async fn pause(&mut self) -> bool {
         self.failures += 1;
         if self.failures >= ATTEMPTS {
@@ -63,7 +63,7 @@ impl Retry {
 pub(super) fn is_transient(error: &PlaceError) -> bool {
     match error {
         PlaceError::Silent(_) | PlaceError::Unreachable { source: FetchError::Http(_), .. } => true,
-        // These kinds are a rejected certificate, an invalid proxy setting and a proxy's refusal.
+        // These kinds indicate a rejected certificate, an invalid proxy setting and a denial by the proxy.
         PlaceError::Unreachable { source: FetchError::Connection(error), .. } => {
             !matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::InvalidInput | ErrorKind::PermissionDenied)
         }

@@ -1,4 +1,4 @@
-//! Signatures of requests to S3: Version 4 of AWS, with the hash of the body in a header.
+//! AWS Signature Version 4 for S3 requests, with the payload hash in a header.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -12,18 +12,15 @@ use zeroize::Zeroizing;
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const SERVICE: &str = "s3";
 const TERMINATOR: &str = "aws4_request";
-/// Characters that stand for themselves.
+/// Characters to percent-encode: all except the unreserved ones.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 const ENCODED_IN_PATHS: &AsciiSet = &ENCODED.remove(b'/');
 
-/// An access key, or the credentials of a session.
+/// An access key or temporary session credentials.
 #[derive(Clone)]
 pub struct Credentials {
-    /// The public half.
     pub access_key_id: String,
-    /// The secret half.
     pub secret_access_key: Zeroizing<String>,
-    /// The token of a session.
     pub session_token: Option<Zeroizing<String>>,
 }
 
@@ -33,7 +30,7 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// A text as it stands in a URI.
+/// Percent-encodes a URI component. Slashes are preserved in paths.
 pub(super) fn encoded(text: &str, is_path: bool) -> String {
     utf8_percent_encode(text, if is_path { ENCODED_IN_PATHS } else { ENCODED }).to_string()
 }
@@ -42,7 +39,7 @@ pub(super) fn encoded(text: &str, is_path: bool) -> String {
 pub(super) struct Signed<'a> {
     method: &'a str,
     path: String,
-    /// In the one order and form that it can be signed in.
+    /// The canonical query string.
     pub(super) query: String,
     host: &'a str,
     /// SHA-256 of the body.
@@ -65,7 +62,7 @@ impl<'a> Signed<'a> {
         Self { method, path: encoded(path, true), query: query.join("&"), host, payload, region }
     }
 
-    /// The headers that make the request one of the owner of the credentials.
+    /// Signs the request and returns the authentication headers.
     pub(super) fn headers(&self, credentials: &Credentials, now: Moment) -> Vec<(&'static str, Zeroizing<String>)> {
         let date = now.strftime("%Y%m%dT%H%M%SZ").to_string();
         let text = |text: &str| Zeroizing::new(text.to_owned());
@@ -86,7 +83,7 @@ impl<'a> Signed<'a> {
         let names = signed.keys().copied().collect::<Vec<_>>().join(";");
         let mut canonical = Zeroizing::new(format!("{}\n{}\n{}\n", self.method, self.path, self.query));
         for (name, value) in signed {
-            // A text always takes more.
+            // Writing to a `String` cannot fail.
             let _infallible = writeln!(canonical, "{name}:{value}");
         }
         let _infallible = write!(canonical, "\n{names}\n{}", self.payload);
@@ -114,7 +111,7 @@ fn hmac_sha256(key: &[u8], message: &str) -> Zeroizing<Vec<u8>> {
 mod tests {
     use super::*;
 
-    /// The examples of AWS's documentation of S3, "Authenticating Requests: Using the Authorization Header".
+    /// The examples are from "Authenticating Requests: Using the Authorization Header" in the Amazon S3 documentation.
     #[test]
     fn signatures_are_those_of_awss_examples() {
         let credentials = Credentials {

@@ -115,8 +115,8 @@ impl Bucket {
         }
     }
 
-    /// Removes an object that could not be verified, and returns the error to report. Without a version ID it is only
-    /// removed if `is_expendable`, because it may be an earlier backup of the same name, or the only copy of one.
+    /// Removes an object that could not be verified, and returns the error to report. Without a version ID it is
+    /// removed only if `is_expendable`, because it may be an earlier backup of the same name, or the only copy of one.
     async fn discard(&self, key: &str, version: Option<&str>, is_expendable: bool, error: PlaceError) -> PlaceError {
         let removed = match version.filter(|version| *version != NULL_VERSION) {
             Some(version) => Some(self.delete_version(key, version).await),

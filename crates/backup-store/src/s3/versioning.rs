@@ -1,7 +1,7 @@
-//! Versioned buckets, which include all buckets with Object Lock.
+//! Support for versioned buckets, which include all buckets with Object Lock.
 //!
-//! There a plain DELETE always succeeds, frees nothing and hides the object behind a delete marker. So objects are
-//! deleted by version ID, which either frees their space or is refused for a locked version.
+//! In such a bucket a plain DELETE always succeeds, frees nothing and hides the object behind a delete marker. Objects
+//! are therefore deleted by version ID, which either frees their space or fails for a locked version.
 
 use http::{Method, StatusCode};
 
@@ -13,7 +13,7 @@ use crate::error::PlaceError;
 
 /// The version ID of an object that was written while versioning was off.
 pub(super) const NULL_VERSION: &str = "null";
-/// Versions of one object that are deleted without a listing.
+/// Maximum versions of one object to delete when versions cannot be listed.
 const MAX_UNLISTED_VERSIONS: usize = 100;
 
 /// The outcome of ListObjectVersions.
@@ -46,9 +46,6 @@ impl Version {
 
 impl Bucket {
     /// Returns the reason why listings may miss backups that survive as old versions, if there is one.
-    ///
-    /// # Errors
-    /// [`PlaceError`] if the store fails.
     pub async fn unlisted_versions(&self) -> Result<Option<&'static str>, PlaceError> {
         Ok(match self.versions(&self.prefix).await? {
             Versions::Unknown(reason) => Some(reason),
@@ -107,7 +104,8 @@ impl Bucket {
         if versions.iter().all(|version| version.id == NULL_VERSION && version.object.is_some()) {
             return self.remove_unlisted(key).await;
         }
-        // Oldest first, so that a refusal leaves the current version in place; delete markers last.
+        // Delete the oldest first, so that a denied deletion leaves the current version in place. Delete markers go
+        // last.
         versions.reverse();
         versions.sort_by_key(|version| version.object.is_none());
         for version in versions {
@@ -136,7 +134,8 @@ impl Bucket {
         for _ in 0..MAX_UNLISTED_VERSIONS {
             // Unlike HEAD, GET has an error code in its response. The body is not read.
             let version = match self.request(Call::new(Method::GET, Some(key), &[]), &[]).await {
-                // Some stores report the null ID in unversioned buckets, where keys have no right to delete versions.
+                // Some stores report the null ID in unversioned buckets, where the access key may lack permission to
+                // delete versions.
                 Ok(response) => version_of(&response).filter(|id| id != NULL_VERSION),
                 Err(error) if error.has_code("NoSuchKey") => return Ok(()),
                 Err(error) => return Err(error),
@@ -157,7 +156,7 @@ impl Bucket {
         };
         let is_marker = response.header("x-amz-delete-marker") == Some("true");
         let Some(marker) = version_of(&response).filter(|id| is_marker && id != NULL_VERSION) else { return Ok(()) };
-        // Versioning was enabled after the object was written. The marker goes even if the data must stay.
+        // Versioning was enabled after the object was written. Remove the marker even if the data cannot be deleted.
         let deleted = self.delete_version(key, NULL_VERSION).await;
         self.delete_version(key, &marker).await.and(deleted)
     }

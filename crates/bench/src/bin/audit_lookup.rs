@@ -1,6 +1,7 @@
-//! Lookups in a long audit trail, and the room that a record takes: `cargo xtask bench audit`.
+//! Benchmarks lookup latency and record size in a long audit trail: `cargo xtask bench audit`.
 //!
-//! The trail has no node around it. Its log is as long as that of the product, since it is searched without an index.
+//! The trail runs standalone, without a node. Its log has the production size, because the log is searched without an
+//! index.
 
 use std::io::Write;
 use std::path::Path;
@@ -18,27 +19,27 @@ use uuid::Uuid;
 
 const REGION: &str = "us-east-1";
 const USERS: u64 = 200;
-/// Secrets that each user reads again and again.
+/// Number of secrets that each user reads repeatedly.
 const SECRETS_EACH: u64 = 5;
-/// Records that are written together.
+/// Number of records per write batch.
 const GROUP: u64 = 1_000;
-/// Events of a page, as AWS's clients ask for them.
+/// Events per page, as requested by AWS clients.
 const PAGE: usize = 50;
-/// Time in which the archive has not grown, so that it has all that belongs there.
+/// Archiving is considered complete once the archive has not grown for this long.
 const QUIET: Duration = Duration::from_secs(3);
-/// The most milliseconds for 95 of 100 lookups.
+/// Maximum p95 lookup latency, in milliseconds.
 const LOOKUP_BAR: f64 = 100.0;
-/// The most bytes of an archived record.
+/// Maximum mean size of an archived record, in bytes.
 const RECORD_BAR: f64 = 40.0;
 
-/// Measures lookups in an audit trail, and the bytes of an archived record.
+/// Measure audit lookup latency and the size of archived records.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench audit")]
 struct Args {
-    /// Records of the trail.
+    /// Number of records in the trail.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(200_000..=100_000_000))]
     records: u64,
-    /// Lookups of each kind.
+    /// Number of lookups of each kind.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(20..=10_000))]
     lookups: u64,
 }
@@ -83,7 +84,7 @@ fn now() -> Timestamp {
     Timestamp::from_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// An empty trail with the sizes that a node has without a configuration.
+/// Opens an empty trail with a node's default size limits.
 fn open(dir: &Path) -> Result<NodeTrail> {
     let options = TrailOptions {
         segment_bytes: 8 << 20,
@@ -109,18 +110,18 @@ fn secret(user: u64, number: u64) -> String {
     format!("prod/service-{user}/database-{number}")
 }
 
-/// Random numbers that are the same each time for a name.
+/// Returns a random number generator seeded from `name`.
 fn random_of(name: &str) -> fastrand::Rng {
     fastrand::Rng::with_seed(name.bytes().fold(7, |seed: u64, byte| seed.wrapping_mul(31).wrapping_add(byte.into())))
 }
 
-/// The letters that the cluster has drawn for a name.
+/// Returns a deterministic stand-in for the random ID that the cluster would generate for `name`.
 fn drawn(name: &str, letters: usize) -> String {
     let mut random = random_of(name);
     std::iter::repeat_with(|| random.alphanumeric()).take(letters).collect()
 }
 
-/// Writes reads of secrets, one a millisecond up to now. Some of them are by principals that come only once.
+/// Writes records of secret reads, one per millisecond up to the present. Some are by principals that appear only once.
 async fn fill(trail: &NodeTrail, args: &Args) -> Result<()> {
     let account = AccountId::from_number(123_456_789_012).context("no account")?;
     let mut random = fastrand::Rng::with_seed(7);
@@ -132,7 +133,7 @@ async fn fill(trail: &NodeTrail, args: &Args) -> Result<()> {
             let is_visit = number.is_multiple_of(args.records / args.lookups);
             let (reader, which) = (random.u64(..USERS), random.u64(..SECRETS_EACH));
             let user = if is_visit { user_of_one_record(number) } else { user(reader) };
-            // As nodes make them.
+            // Generate request IDs the way nodes do.
             let spread = (number & !0xFFFF) | (number.wrapping_mul(40_503) & 0xFFFF);
             let request_id = Uuid::from_u64_pair(process, spread).to_string();
             let time = Timestamp::from_millis(first + number);
@@ -145,7 +146,7 @@ async fn fill(trail: &NodeTrail, args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// The record of a read, with all members that a node gives it but the id of the request.
+/// Returns the audit record of a read, with every field that a node sets except the request ID.
 fn read(time: Timestamp, account: AccountId, user: &str, secret: String) -> Record {
     let actor = Actor {
         kind: ActorKind::User,
@@ -196,7 +197,7 @@ fn read(time: Timestamp, account: AccountId, user: &str, secret: String) -> Reco
     }
 }
 
-/// Looks up events by different attributes, one after the other.
+/// Times sequential lookups, each with a different attribute value.
 async fn measure(trail: &NodeTrail, args: &Args, what: &str, attribute: impl Fn(u64) -> Attribute) -> Result<()> {
     let mut times = Vec::new();
     for lookup in 0..args.lookups {
@@ -214,7 +215,7 @@ async fn measure(trail: &NodeTrail, args: &Args, what: &str, attribute: impl Fn(
     ))
 }
 
-/// Finds the newest events with an attribute, and returns their number. A search that ends early is continued.
+/// Finds a page of the newest events with `attribute` and returns their number. Continues a search that stops early.
 async fn first_page(trail: &NodeTrail, attribute: Attribute) -> Result<usize> {
     let mut search = Search {
         account: None,

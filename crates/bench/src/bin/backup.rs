@@ -1,7 +1,7 @@
-//! Backups of many secrets: `cargo xtask bench backup`.
+//! Benchmarks backups of many secrets: `cargo xtask bench backup`.
 //!
-//! Clients create secrets all the time, first alone and then beside each backup. What a node takes more of memory is
-//! the growth since the command was given, of the node that grows most.
+//! Clients create secrets continuously, first as a baseline and then during each backup. Memory overhead is the largest
+//! growth of any node since the backup command started.
 
 use std::io::{Read, Write};
 use std::path::Path;
@@ -20,37 +20,37 @@ use tokio::task::JoinSet;
 use uuid::Uuid;
 
 const NODES: usize = 3;
-/// Secrets that the region may have: a million are beyond the usual quota.
+/// The secrets-per-region quota, raised because a million secrets exceed the default.
 const SECRETS_PER_REGION: u64 = 10_000_000;
-/// Secrets whose calls are in memory at once.
+/// Number of create calls held in memory at once.
 const PART: usize = 10_000;
-/// Clients that write meanwhile.
+/// Number of concurrent background writers.
 const WRITERS: usize = 8;
-/// Time for which they write alone.
+/// Duration of the baseline, without a backup.
 const ALONE: Duration = Duration::from_secs(10);
-/// Between two looks at the memory of the nodes.
+/// Interval between samples of the nodes' memory.
 const GLANCE: Duration = Duration::from_millis(20);
-/// Most bytes of a file for a secret of 256 bytes, most time for a secret, and most memory of a node.
+/// Upper limits: backup bytes per 256-byte secret, seconds per secret, and a node's memory growth in bytes.
 const BYTES_BAR: f64 = 1_100.0;
 const SECONDS_BAR: f64 = 60e-6;
 const MEMORY_BAR: f64 = 105e6;
-/// Least part of the writes that are done beside a backup.
+/// Minimum write throughput during a backup, as a fraction of the baseline.
 const WRITES_BAR: f64 = 0.8;
 
-/// Measures the time, the size and the memory of backups, and what they cost those who write.
+/// Measure backup duration, size, memory use and impact on writes.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench backup")]
 struct Args {
-    /// Secrets in the cluster.
+    /// Number of secrets in the cluster.
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     secrets: u32,
-    /// Bytes of a value.
+    /// Size of each secret value, in bytes.
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u16).range(1..=60_000))]
     value_bytes: u16,
-    /// Backups.
+    /// Number of backups.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     backups: u16,
-    /// One backup more, into a pipe that takes so many megabytes a second.
+    /// Run one more backup into a pipe throttled to this many MB/s.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     pipe: Option<u16>,
 }
@@ -118,7 +118,7 @@ fn create(value: &str) -> Call {
     Call::secrets("CreateSecret", &json!({"Name": name, "ClientRequestToken": token, "SecretString": value}))
 }
 
-/// Clients that write until this value goes.
+/// Background clients that write until this value is dropped.
 struct Writers {
     written: Arc<AtomicU64>,
     _clients: JoinSet<Result<()>>,
@@ -140,7 +140,7 @@ impl Writers {
         Self { written, _clients: clients }
     }
 
-    /// Does something, and answers how many writes were done each second meanwhile.
+    /// Awaits `done` and returns its result with the write throughput per second during that time.
     async fn during<T>(&self, done: impl Future<Output = Result<T>>) -> Result<(T, f64)> {
         let (before, began) = (self.written.load(Ordering::Relaxed), Instant::now());
         let done = done.await?;
@@ -150,12 +150,12 @@ impl Writers {
     }
 }
 
-/// A backup that was made.
+/// Measurements of one backup.
 struct Made {
     secrets: f64,
     bytes: f64,
     seconds: f64,
-    /// Bytes of memory that one node took more.
+    /// The largest memory growth of any node, in bytes.
     grown: f64,
 }
 
@@ -178,7 +178,7 @@ async fn backup(cluster: &Cluster, place: &Path) -> Result<Made> {
     Ok(Made { secrets: number("secrets")?, bytes: number("bytes")?, seconds, grown: grown as f64 })
 }
 
-/// Reads a backup from the command at that many bytes a second, and answers its length.
+/// Reads a backup from the command's stdout at `each_second` bytes per second and returns its size.
 fn through_pipe(cluster: &Cluster, each_second: f64) -> Result<f64> {
     let mut command = cluster.conclave(["backup", "create", "--to", "-"]).command();
     let mut process = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;

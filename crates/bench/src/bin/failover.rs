@@ -1,9 +1,8 @@
-//! The measuring part of `cargo xtask bench failover`: how long a cluster of three is without a leader when it loses
-//! it, and how long the lost node takes to serve again.
+//! Benchmarks leader failover in a three-node cluster: `cargo xtask bench failover`.
 //!
-//! The leader gets a SIGKILL while no other client asks for anything. At once two calls begin, a put and a linearizable
-//! get, of one client that knows all nodes and is connected to none. The time until each answer counts. Then the node
-//! is started again and asked until it answers a linearizable get itself.
+//! The leader of an idle cluster is killed with SIGKILL. A client that knows all nodes but is connected to none
+//! immediately starts a put and a linearizable get, and the latency of each is recorded. The killed node is then
+//! restarted and polled until it serves a linearizable get itself.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -17,19 +16,19 @@ use testkit::process::signal;
 use testkit::{Cluster, PATIENCE, until_async};
 
 const NODES: usize = 3;
-/// The secret that is read. Its version stays, so that no get of a measured one writes the day of its first access.
+/// The secret that is read. Its version never changes, so no measured get has to write a last-accessed date.
 const READ: &str = "failover/read";
 /// The secret that is written.
 const WRITTEN: &str = "failover/written";
 
-/// Kills the leader of a cluster of three again and again, and measures.
+/// Measure failover time by repeatedly killing the leader of a three-node cluster.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask bench failover")]
 struct Args {
-    /// Number of times that the leader is killed.
+    /// Number of times to kill the leader.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100))]
     kills: u32,
-    /// The form of the figures.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
@@ -40,14 +39,14 @@ enum Output {
     Json,
 }
 
-/// The cost of one kill.
+/// The measurements of one failover.
 #[derive(Clone, Copy, Debug)]
 struct Failover {
     leader: u64,
     times: [Duration; FIGURES.len()],
 }
 
-/// The times of a [`Failover`]: from the kill, and for the last two from the start of the killed node.
+/// The names of the times in a [`Failover`]. The first two count from the kill, the last two from the restart.
 const FIGURES: [&str; 4] = ["put_ms", "get_ms", "listens_ms", "serves_ms"];
 
 #[tokio::main]
@@ -91,7 +90,7 @@ async fn run(args: &Args) -> Result<()> {
     }
 }
 
-/// Kills the leader once and brings it back.
+/// Kills the leader once and restarts it.
 async fn measure(cluster: &Cluster, client: &Client) -> Result<Failover> {
     cluster.settled().await?;
     let leader = cluster.leader(None).await?;
@@ -117,7 +116,8 @@ async fn measure(cluster: &Cluster, client: &Client) -> Result<Failover> {
     Ok(Failover { leader, times: [put, get, listens, started.elapsed()] })
 }
 
-/// A put that is acknowledged. One of unknown fate is sent again as another: what counts is the acknowledgement.
+/// Retries a put until it is acknowledged. After an unknown outcome it sends a new put, because only the
+/// acknowledgement matters.
 async fn put(client: &Client) -> Result<()> {
     until_async("an acknowledged put", PATIENCE, async || {
         let put = PutSecretValue::new(WRITTEN, SecretValue::string("1"));
@@ -130,7 +130,7 @@ async fn get(client: &Client) -> Result<()> {
     until_async("a linearizable get", PATIENCE, async || Ok(client.get_secret_value(READ).await.ok().map(drop))).await
 }
 
-/// A get that this node answers.
+/// Retries a get until node `id` serves it.
 async fn get_of(cluster: &Cluster, id: u64) -> Result<()> {
     let node = cluster.client_at(id)?;
     get(&node).await
@@ -160,7 +160,7 @@ fn summary(failovers: &[Failover], of: fn(Vec<f64>) -> f64) -> [f64; FIGURES.len
     std::array::from_fn(|figure| of(failovers.iter().map(|one| ms(one.times[figure])).collect()))
 }
 
-/// The value in the middle, or the mean of the two; there is one at least.
+/// Returns the median. `values` must not be empty.
 fn median(mut values: Vec<f64>) -> f64 {
     values.sort_unstable_by(f64::total_cmp);
     (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0

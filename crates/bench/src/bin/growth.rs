@@ -1,7 +1,8 @@
-//! Processor time of a node for each call, with some data and with ten times as much: `cargo xtask bench growth`.
+//! Benchmarks how a node's CPU time per call grows with ten times as much data: `cargo xtask bench growth`.
 //!
-//! Each operation is asked of two clusters of one node in turn. The time is that of the node's threads and not of the
-//! clock, so other work of the machine hardly counts. Beside the ratio stands the one that the job itself asks for.
+//! Each operation runs alternately against two single-node clusters. The benchmark measures the CPU time of the node's
+//! threads, not wall-clock time, so other load on the machine has little effect. Each ratio is shown next to the ratio
+//! that the operation inherently requires.
 
 use std::fs;
 use std::io::Write;
@@ -15,27 +16,29 @@ use testkit::{Cluster, SignedClient, expensive_requests};
 use types::limits;
 use uuid::Uuid;
 
-/// The sizes that are compared.
+/// The data set sizes to compare, as multiples of `--size`.
 const SCALES: [usize; 2] = [1, 10];
-/// Secrets for each user: listings of secrets are longer than those of users.
+/// Secrets per user. Secret listings are longer than user listings.
 const SECRETS_PER_USER: usize = 10;
-/// Secrets with long attributes, whose words are searched.
+/// Number of secrets with long attributes, for word searches.
 const WORDY_SECRETS: usize = 10;
-/// The factor above the needed ratio from which a ratio is marked.
+/// A ratio is flagged if it exceeds the required ratio by more than this factor.
 const TOLERANCE: f64 = 1.5;
 const EVERYTHING: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#;
 
-/// Measures the processor time of a node for each call, with some data and with ten times as much.
+/// Measure how CPU time per call grows with ten times as much data.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench growth")]
 struct Args {
-    /// Users in the smaller cluster; it has as many grants, MFA devices and so on, and ten times as many secrets.
+    /// Number of users in the smaller cluster.
+    ///
+    /// The cluster has the same number of grants, MFA devices and so on, and ten times as many secrets.
     #[arg(long, default_value_t = 490, value_parser = clap::value_parser!(u16).range(20..=490))]
     size: u16,
-    /// Measurements of each operation, of which the median counts.
+    /// Number of measurements per operation; the median is reported.
     #[arg(long, default_value_t = 9, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     rounds: u16,
-    /// Calls of one measurement.
+    /// Number of calls per measurement.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     calls: u16,
 }
@@ -70,30 +73,29 @@ fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
     Ok(writeln!(std::io::stdout().lock(), "{line}")?)
 }
 
-/// An operation that is measured.
 struct Operation {
     what: &'static str,
-    /// The ratio of the work that the job itself asks for.
+    /// The growth ratio that the operation inherently requires.
     needed: f64,
     caller: usize,
-    /// Usually one.
+    /// Usually a single call.
     calls: Vec<Call>,
 }
 
-/// A cluster with its data.
+/// A cluster filled with test data.
 struct Subject {
-    // Runs for as long as it is here.
+    // Dropping this stops the cluster.
     _cluster: Cluster,
     pid: u32,
     callers: Vec<Caller>,
     operations: Vec<Operation>,
 }
 
-/// The callers of operations, by their places among those of a subject.
+/// Indexes into a subject's `callers`.
 const ROOT: usize = 0;
-/// A user that policies allow everything, with many grants.
+/// A user with many grants whose policy allows everything.
 const READER: usize = 1;
-/// A user without policies, with many grants.
+/// A user with many grants and no policies.
 const GRANTED: usize = 2;
 
 impl Subject {
@@ -120,7 +122,7 @@ impl Subject {
         Ok(Self { pid: cluster.node(id)?.pid, _cluster: cluster, callers, operations })
     }
 
-    /// Processor time of the node for each of some calls of an operation.
+    /// Runs an operation `times` times and returns the node's mean CPU time per run.
     async fn ask(&mut self, number: usize, times: u16) -> Result<Duration> {
         let operation = self.operations.get(number).context("there is no such operation")?;
         let caller = self.callers.get_mut(operation.caller).context("there is no such caller")?;
@@ -141,7 +143,7 @@ async fn user(root: &SignedClient, name: &str) -> Result<SignedClient> {
     Ok(root.with_key(key.element("AccessKeyId")?, key.element("SecretAccessKey")?))
 }
 
-/// The data of a cluster: lists of calls, of which each needs the ones before.
+/// Returns the batches of calls that fill a cluster. Each batch depends on the earlier ones.
 fn filling(count: usize, key: &str, policy: &str) -> Vec<Vec<Call>> {
     let users = || (0..count).map(|number| format!("user-{number:05}"));
     let secret = |number: usize| {
@@ -174,7 +176,7 @@ fn filling(count: usize, key: &str, policy: &str) -> Vec<Vec<Call>> {
     ]
 }
 
-/// The markers of the last pages of listings.
+/// The pagination markers of each listing's last page.
 struct Markers {
     users: Option<String>,
     members: Option<String>,
@@ -265,7 +267,7 @@ fn operations(count: usize, scale: usize, key: &str, policy: &str, markers: &Mar
 
 async fn measure(subjects: &mut [Subject], number: usize, args: &Args) -> Result<()> {
     let mut times = vec![Vec::new(); subjects.len()];
-    // The first calls open keys and parse policies.
+    // Warm up: the first calls unwrap keys and parse policies.
     for subject in subjects.iter_mut() {
         subject.ask(number, args.calls).await?;
     }
@@ -288,11 +290,11 @@ fn median(mut values: Vec<f64>) -> f64 {
     values.get(values.len() / 2).copied().unwrap_or_default()
 }
 
-/// Time for which the threads of a process have run, to the nanosecond.
+/// Returns the total CPU time of a process's threads, with nanosecond resolution.
 fn run_time(pid: u32) -> Result<Duration> {
     let mut nanoseconds = 0;
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
-        // A thread that has ended meanwhile counts no more.
+        // Skip threads that have exited since the listing.
         let Ok(times) = fs::read_to_string(thread?.path().join("schedstat")) else { continue };
         nanoseconds += times.split_whitespace().next().context("the system does not tell")?.parse::<u64>()?;
     }

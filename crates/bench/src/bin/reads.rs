@@ -1,8 +1,8 @@
-//! GetSecretValue in one way against GetSecretValue in another, in one cluster of three: the second part of
-//! `cargo xtask bench crypto`, and `cargo xtask bench policies`.
+//! Compares GetSecretValue throughput in two scenarios on one three-node cluster: `cargo xtask bench policies` and the
+//! second part of `cargo xtask bench crypto`.
 //!
-//! Both ways are measured in pairs, one run right after the other and each in turn first, so that other work of the
-//! machine slows both. The output shows the medians, and the median of the ratios within a pair.
+//! The scenarios run back to back in pairs, in alternating order, so that background load affects both. The output
+//! shows the medians and the median of the per-pair ratios.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -22,59 +22,58 @@ use tonic::transport::Channel;
 use uuid::Uuid;
 
 const NODES: usize = 3;
-/// Requests under way at once while secrets are made.
+/// Number of concurrent requests while creating the secrets.
 const WRITERS: usize = 16;
-/// Policies that are attached to the user, as many as there may be, and their statements, 200 altogether.
+/// The user gets the maximum number of attached policies, with 200 statements in total.
 const POLICIES: usize = 10;
 const STATEMENTS: usize = 20;
 const USER: &str = "reader";
 const CERTIFICATE: &str = "spiffe://bench/reader";
 
-/// Measures GetSecretValue in two ways.
+/// Compare GetSecretValue throughput in two scenarios.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench crypto|policies")]
 struct Args {
-    /// The difference between the two ways.
+    /// What differs between the two scenarios.
     #[arg(long, value_enum, hide = true)]
     of: Subject,
-    /// Pairs of runs.
+    /// Number of run pairs.
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     pairs: u64,
-    /// Seconds of a run.
+    /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Requests under way at once.
+    /// Number of concurrent requests.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     clients: u64,
-    /// Secrets that are read in each way.
+    /// Number of secrets to read in each scenario.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     secrets: u64,
-    /// Bytes of a value.
+    /// Size of each secret value, in bytes.
     #[arg(long, default_value_t = 1_024, value_parser = clap::value_parser!(u64).range(1..=65_536))]
     value_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Subject {
-    /// Secrets under a customer's key against those under the default key.
+    /// A customer managed key versus the default key.
     Keys,
-    /// A user with 200 statements attached against the root of the account.
+    /// A user with 200 policy statements versus the account root.
     Policies,
 }
 
-/// One way to read.
 struct Way {
     what: &'static str,
-    /// The beginning of the names of its secrets.
+    /// The name prefix of the scenario's secrets.
     group: &'static str,
     clients: Vec<SecretsClient<Channel>>,
 }
 
-/// Two ways to read that are compared.
+/// Two scenarios to compare.
 struct Pair {
     usual: Way,
     other: Way,
-    /// The least rate of the other way, as a part of the usual one's.
+    /// Minimum throughput of `other`, as a fraction of `usual`.
     bar: f64,
 }
 
@@ -94,7 +93,7 @@ async fn run(args: &Args) -> Result<()> {
         Subject::Policies => policies(&cluster, args).await?,
     };
     for way in [&pair.usual, &pair.other] {
-        // The first reads of a day are written down.
+        // Warm up, because the first read of a day writes the last-accessed date.
         read_for(way, args).await?;
     }
     let (mut usual, mut other, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
@@ -155,7 +154,7 @@ async fn policies(cluster: &Cluster, args: &Args) -> Result<Pair> {
     })
 }
 
-/// A user whose last statement allows the read.
+/// Creates a user whose last policy statement allows the read.
 async fn make_user(identity: &Identity) -> Result<()> {
     let user_name = USER.to_owned();
     identity.create_user(CreateUserRequest { user_name: user_name.clone(), ..Default::default() }).await?;
@@ -188,7 +187,7 @@ fn name(group: &str, number: u64) -> String {
     format!("{group}/{number}")
 }
 
-/// Makes the secrets of a group.
+/// Creates the secrets of a group.
 async fn fill(clients: &[SecretsClient<Channel>], args: &Args, group: &'static str, key: Option<&str>) -> Result<()> {
     let value: Arc<str> = "v".repeat(usize::try_from(args.value_bytes)?).into();
     let mut writers = JoinSet::new();
@@ -211,7 +210,7 @@ async fn fill(clients: &[SecretsClient<Channel>], args: &Args, group: &'static s
     Ok(())
 }
 
-/// Reads secrets in one way for the time of a run; how many in a second.
+/// Reads secrets for one run and returns the reads per second.
 async fn read_for(way: &Way, args: &Args) -> Result<f64> {
     let (run, group) = (Duration::from_secs(args.seconds), way.group);
     let reads = Arc::new(AtomicUsize::new(0));

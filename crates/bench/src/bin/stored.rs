@@ -1,8 +1,8 @@
-//! Room that stored data takes: `cargo xtask bench stored`.
+//! Benchmarks the memory and disk overhead of stored data: `cargo xtask bench stored`.
 //!
-//! `memory` stores as many policies as an account may have, and long policies of secrets, and compares the growth of the
-//! node with the length of their texts. `disk` creates and deletes secrets, and compares the files of the state with
-//! those of the empty cluster once they have shrunk by themselves, or have not in time.
+//! `memory` stores an account's maximum number of managed policies, plus long resource policies, and compares the
+//! node's memory growth with the size of the policy text. `disk` creates and deletes secrets, waits for the state files
+//! to shrink or for a timeout, and compares their size with that of an empty cluster.
 
 use std::fs;
 use std::io::{self, Write};
@@ -18,36 +18,36 @@ use testkit::process::resident;
 use types::limits;
 use uuid::Uuid;
 
-/// Bytes of memory or disk, as a multiple of the data, from which a figure is marked.
+/// Maximum memory or disk use, as a multiple of the data size. Higher results are flagged.
 const BAR: f64 = 2.0;
-/// Time that the files of the state have to shrink.
+/// How long to wait for the state files to shrink.
 const PATIENCE: Duration = Duration::from_mins(10);
-/// Time between two looks at the files.
+/// Interval between checks of the state files' size.
 const GLANCE: Duration = Duration::from_secs(5);
 
-/// Measures the memory that policies take, and the files of the state after secrets were deleted.
+/// Measure the memory used by policies and the disk space left after deleting secrets.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench stored")]
 struct Args {
-    /// The measurement to make; both if left out.
+    /// The benchmark to run (default: both).
     #[arg(value_enum)]
     what: Option<What>,
-    /// Managed policies, of five versions each.
+    /// Number of managed policies, with five versions each.
     #[arg(long, default_value_t = 1_500, value_parser = clap::value_parser!(u16).range(1..=1_500))]
     policies: u16,
-    /// Secrets with a policy of nearly the greatest length.
+    /// Number of secrets with a resource policy of nearly maximum length.
     #[arg(long, default_value_t = 10_000)]
     secrets: u32,
-    /// Secrets that are created and deleted.
+    /// Number of secrets to create and delete.
     #[arg(long, default_value_t = 100_000)]
     deleted: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// Memory of policies.
+    /// Memory used by policies.
     Memory,
-    /// Files of the state.
+    /// Disk space used by the state files.
     Disk,
 }
 
@@ -114,7 +114,7 @@ async fn memory(args: &Args) -> Result<()> {
     }
     fill(&root, versions).await?;
     fill(&root, (0..args.secrets).map(create).collect()).await?;
-    // In parts, since the calls themselves take much memory here.
+    // Work in batches, because these calls take a lot of memory in this process.
     for from in (0..args.secrets).step_by(1_000) {
         let mut calls = Vec::new();
         for number in from..(from + 1_000).min(args.secrets) {
@@ -141,7 +141,7 @@ async fn memory(args: &Args) -> Result<()> {
     ))
 }
 
-/// A policy of nearly so many characters, unlike all others.
+/// Returns a unique policy of just under `chars` characters.
 fn policy(name: &str, chars: usize, members: &serde_json::Value) -> String {
     let mut statement = json!({"Effect": "Allow", "Action": "secretsmanager:GetSecretValue", "Resource": "*"});
     if let (Some(statement), Some(members)) = (statement.as_object_mut(), members.as_object()) {
@@ -199,7 +199,8 @@ async fn disk(args: &Args) -> Result<()> {
     ))
 }
 
-/// Bytes that the files in a folder take on the disk. A folder that is replaced during the look is looked at again.
+/// Returns the disk usage of a directory, in bytes. Scans until two results agree, in case the directory is replaced
+/// during a scan.
 fn size(folder: &Path) -> Result<usize> {
     let mut seen = size_now(folder)?;
     loop {
@@ -210,7 +211,7 @@ fn size(folder: &Path) -> Result<usize> {
     }
 }
 
-/// The same at one look. Files that are gone meanwhile take nothing.
+/// Scans a directory once. Files that disappear during the scan are skipped.
 fn size_now(folder: &Path) -> Result<usize> {
     use std::os::unix::fs::MetadataExt;
     let Some(entries) = unless_gone(fs::read_dir(folder))? else { return Ok(0) };

@@ -1,4 +1,4 @@
-//! `conclave console`.
+//! `conclave console`: sign-in links for the web console.
 
 use std::process::{Command, Stdio};
 
@@ -10,7 +10,7 @@ use super::{block_on, connect};
 use crate::connection::Connection;
 use crate::output::{Output, note};
 
-/// Prints a link that signs the caller in, and opens it; or prints the fingerprint of the console's certificate.
+/// Prints and opens a sign-in link, or prints the console's certificate fingerprint.
 pub(crate) fn run(
     connection: &Connection,
     only_prints: bool,
@@ -39,7 +39,7 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// Starts the browser of `BROWSER`, or else that of the desktop. Returns whether there is such a program.
+/// Opens `link` with `BROWSER` or the desktop's default browser. Returns whether the browser started.
 fn opens(link: &str) -> bool {
     let program =
         std::env::var_os("BROWSER").filter(|program| !program.is_empty()).unwrap_or_else(|| "xdg-open".into());

@@ -36,17 +36,17 @@ use crate::error::{self, Credential};
 use crate::input::{read_certificates, read_key_pair};
 use crate::output::warn;
 
-/// Runs one command against the cluster.
+/// Runs a command to completion on a single-threaded runtime.
 fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
 }
 
-/// Makes a client of the options or of the environment that `dev` writes.
+/// Creates a client with linearizable reads, from the options or the environment.
 fn connect(connection: &Connection) -> anyhow::Result<Client> {
     make(connection, Consistency::Linearizable)
 }
 
-/// Makes a client whose reads may be stale, if the options say so.
+/// Creates a client with the requested read consistency.
 fn connect_for(connection: &Connection, freshness: FreshnessArgs) -> anyhow::Result<Client> {
     make(connection, freshness.consistency()?)
 }
@@ -59,7 +59,7 @@ fn make(connection: &Connection, consistency: Consistency) -> anyhow::Result<Cli
     connect_in(session.as_ref(), connection, |builder| builder.consistency(consistency))
 }
 
-/// Makes a client in a session that the user has logged in to, or as the caller is without one.
+/// Creates a client that uses `session`, or the caller's own credentials if there is none.
 fn connect_in(
     session: Option<&Session>,
     connection: &Connection,
@@ -103,7 +103,7 @@ fn connect_in(
     }
 }
 
-/// Warns, once in a command, of a variable that names another cluster than the one that is asked.
+/// Warns once per process if an ignored environment variable points to a different cluster.
 fn warn_of_unheeded(connection: &Connection) {
     static WARNED: Once = Once::new();
     if let Some(unheeded) = &connection.details.unheeded {
@@ -111,15 +111,15 @@ fn warn_of_unheeded(connection: &Connection) {
     }
 }
 
-/// Warns, once in a command, of a client certificate that is not valid now. A node refuses it with an alert, which is
-/// often lost: then the client only sees that the connection was closed.
+/// Warns once per process if the client certificate has expired or is not yet valid. Nodes reject it with a TLS alert,
+/// which is often lost, so the client would only see a closed connection.
 fn warn_of_dates(connection: &Connection) {
     static WARNED: Once = Once::new();
     let Some(path) = &connection.cert else { return };
     let pem = read_text(path);
     let valid = pem.ok().and_then(|pem| net::pki::validities(&pem).ok()?.into_iter().next());
     if let Some(why) = valid.and_then(|valid| not_at(SystemTime::now(), path, &valid)) {
-        // The command goes on: it is the clock of the node that decides.
+        // Continue anyway: validity is decided by the node's clock.
         WARNED.call_once(|| {
             warn(&format!(
                 "{why}: issue a new one with `conclave operator issue-client`, or `issue-root` for a root client"

@@ -1,4 +1,4 @@
-//! `conclave restore`.
+//! Arguments of `conclave restore`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -14,23 +14,22 @@ use super::seal::args::{AttendedArgs, TokenArgs};
 use crate::parser::values::moment;
 use crate::prompt::{self, Shares};
 
-/// The configuration directory of the service that the package installs.
+/// Configuration directory of the packaged system service.
 const SYSTEM_DIR: &str = "/etc/conclave";
-/// The data directory of that service.
+/// Data directory of the packaged system service.
 const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
 
 #[derive(Clone, Debug, Args)]
 pub struct RestoreArgs {
-    /// A backup file, a directory of backups, `s3://bucket/prefix`, or one object in a bucket.
+    /// Backup file, backup directory, `s3://bucket/prefix`, or a single S3 object.
     #[arg(value_name = "FILE|DIR|s3://...")]
     pub from: String,
     #[command(flatten)]
     pub store: StoreArgs,
-    /// Takes the secrets as they were at that time, such as 2026-12-24T02:00Z [default: as they are in the newest
-    /// backup].
+    /// Restore secrets as of this time, such as 2026-12-24T02:00Z [default: the newest backup].
     #[arg(long, value_name = "TIME", value_parser = moment)]
     pub at: Option<Timestamp>,
-    /// The keyfile that has opened the cluster on the day of the backup. The node gets a copy.
+    /// Keyfile that unsealed the cluster at the time of the backup. It is copied to the node.
     #[arg(long, value_name = "FILE")]
     pub keyfile: Option<PathBuf>,
     #[command(flatten)]
@@ -45,30 +44,29 @@ pub struct RestoreArgs {
     /// and the credentials that it revokes work again.
     #[arg(long)]
     pub skip_unreadable: bool,
-    /// A host name or IP address by which clients reach the node; the first one is advertised.
+    /// Host name or IP address that clients use to reach the node (repeatable); the first is advertised.
     #[arg(long = "host", value_name = "H", required_unless_present_any = ["check", "rehearse"])]
     pub hosts: Vec<String>,
-    /// Directory for the configuration and the certificates of the node; it must be empty.
+    /// Directory for the node's configuration and certificates; must be empty.
     #[arg(long, value_name = "DIR", default_value = SYSTEM_DIR)]
     pub dir: PathBuf,
-    /// Directory for log, state and keyring; it must be empty.
+    /// Directory for the log, state and keyring; must be empty.
     #[arg(long, value_name = "DIR", default_value = SYSTEM_DATA_DIR)]
     pub data_dir: PathBuf,
-    /// Port for clients.
+    /// Client port.
     #[arg(long, value_name = "P", default_value_t = 7400)]
     pub client_port: u16,
-    /// Port for the other nodes.
+    /// Peer port.
     #[arg(long, value_name = "P", default_value_t = 7401)]
     pub peer_port: u16,
-    /// The address that the node binds.
+    /// Address to listen on.
     #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
     pub bind: IpAddr,
-    /// A region that the cluster serves; the first one is the default [default: those that have secrets, the one with
-    /// the most first].
+    /// Region to serve (repeatable); the first is the default region [default: the regions that have secrets, largest
+    /// first].
     #[arg(long = "region", value_name = "R")]
     pub regions: Vec<String>,
-    /// The authority that signs the certificates of people and services [default: those that the nodes had, or the one
-    /// beside the keyfile].
+    /// CA that signs client certificates [default: the CAs that the nodes trusted, or the one next to the keyfile].
     #[arg(long, value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
     /// Revoke all credentials, because some may have been revoked after the last backup. Deactivates access keys and
@@ -76,28 +74,27 @@ pub struct RestoreArgs {
     /// keeps one root certificate.
     #[arg(long, visible_alias = "deactivate-access-keys")]
     pub revoke_credentials: bool,
-    /// The root certificate that its account keeps; repeat for other accounts [default: the oldest binding].
+    /// Root certificate that its account keeps; repeat for other accounts [default: the oldest binding].
     #[arg(long = "keep-root-certificate", value_name = "URI", requires = "revoke_credentials")]
     pub kept_root_certificates: Vec<String>,
-    /// Takes everything as it was in that backup, also credentials, policies and keys that have ended since.
+    /// Restore the backup exactly, including credentials, policies and keys that were revoked or deleted since.
     #[arg(long, conflicts_with = "revoke_credentials")]
     pub revive: bool,
-    /// Makes another cluster with the same secrets. Its access keys are inactive, and nothing is rotated, replicated or
-    /// backed up: it touches nothing that the first cluster works with.
+    /// Create a separate cluster with the same secrets. Access keys are deactivated, and rotation, replication and
+    /// backups are off, so it cannot affect anything the original cluster uses.
     #[arg(long)]
     pub as_new_cluster: bool,
-    /// Restores into a temporary directory, starts the node on this machine alone, reads one secret, deletes everything
-    /// and tells how long it took.
+    /// Test the restore: restore to a temporary directory, start an isolated local node, read one secret, clean up and
+    /// report the elapsed time.
     #[arg(long, conflicts_with_all = ["check", "as_new_cluster"])]
     pub rehearse: bool,
 }
 
-/// A credential that an operator has typed in.
+/// An unseal credential entered by an operator.
 #[derive(Clone)]
 pub enum Typed {
-    /// A passphrase.
     Passphrase(Zeroizing<Vec<u8>>),
-    /// One share, as it was printed.
+    /// An unseal share in its printed form.
     Share(Zeroizing<String>),
 }
 
@@ -113,28 +110,20 @@ impl RestoreArgs {
         !self.hosts.is_empty() || self.dir.as_os_str() != SYSTEM_DIR || self.data_dir.as_os_str() != SYSTEM_DATA_DIR
     }
 
-    /// The address that the node takes requests of clients at.
     pub const fn client_listen(&self) -> SocketAddr {
         SocketAddr::new(self.bind, self.client_port)
     }
 
-    /// The address that the node takes calls of other nodes at.
     pub const fn peer_listen(&self) -> SocketAddr {
         SocketAddr::new(self.bind, self.peer_port)
     }
 
-    /// The token that opens the root key, if the options name one.
-    ///
-    /// # Errors
-    /// [`types::report::Usage`].
+    /// Returns the PKCS#11 token that unwraps the root key, if the options specify one.
     pub fn token(&self) -> anyhow::Result<Option<Token>> {
         self.token.token()
     }
 
-    /// Asks for the passphrases and the shares that the command line says that there are.
-    ///
-    /// # Errors
-    /// When they cannot be read.
+    /// Prompts for the passphrases and shares that the options ask for.
     pub fn typed(&self, keyring: &Keyring) -> anyhow::Result<Vec<Typed>> {
         let mut typed = Vec::new();
         for _ in 0..self.attended.with_passphrase {

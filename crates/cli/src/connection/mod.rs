@@ -1,14 +1,15 @@
-//! The cluster that a command talks to, and the caller's credentials.
+//! Resolves a command's target cluster and the caller's credentials.
 //!
-//! The cluster is the one of the first place that names any:
+//! The cluster comes from the first of these sources that specifies one:
 //!
-//! 1. `--cluster`, a cluster that `conclave login` remembers;
-//! 2. `--endpoints` and `CONCLAVE_ENDPOINTS`;
-//! 3. `CONCLAVE_CLUSTER`, a remembered one too;
-//! 4. the address that AWS's tools use in this shell;
-//! 5. the only cluster that is remembered.
+//! 1. `--cluster`, a cluster saved by `conclave login`;
+//! 2. `--endpoints` or `CONCLAVE_ENDPOINTS`;
+//! 3. `CONCLAVE_CLUSTER`, also a saved cluster;
+//! 4. the endpoint that the AWS tools use in this shell;
+//! 5. the only saved cluster.
 //!
-//! An option replaces its part in any case. A caller without a certificate has the access key that `aws` would take.
+//! Command-line options always override individual settings. Without a certificate, the caller uses the access key that
+//! `aws` would use.
 
 pub(crate) mod aws;
 pub(crate) mod saved_clusters;
@@ -30,33 +31,33 @@ const CERTIFICATE: &str = "CONCLAVE_CERT";
 const KEY: &str = "CONCLAVE_KEY";
 const REGION: &str = "AWS_REGION";
 
-/// Heading of these options in the help of every command.
+/// Help heading for these options in every command.
 pub(crate) const HEADING: &str = "Connection and output";
 
-/// The options of every command that talks to a cluster.
+/// Options shared by every command that connects to a cluster.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ConnectionOptions {
-    /// A cluster that `conclave login --cluster NAME` remembers [env: CONCLAVE_CLUSTER].
+    /// Cluster saved by `conclave login --cluster NAME` [env: CONCLAVE_CLUSTER].
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     pub(crate) cluster: Option<String>,
-    /// The nodes' client addresses, comma separated [env: CONCLAVE_ENDPOINTS].
+    /// Comma-separated client addresses of the nodes [env: CONCLAVE_ENDPOINTS].
     #[arg(long, value_name = "HOST:PORT,...", help_heading = HEADING)]
     pub(crate) endpoints: Option<String>,
-    /// The authority of the nodes' client ports, PEM [env: CONCLAVE_CA].
+    /// CA certificate for verifying the nodes (PEM) [env: CONCLAVE_CA].
     #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
     pub(crate) ca: Option<PathBuf>,
-    /// The client certificate, PEM [env: CONCLAVE_CERT] [default: none, for the access key that `aws` would take].
+    /// Client certificate (PEM) [env: CONCLAVE_CERT] [default: none; use the same access key as `aws`].
     #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
     pub(crate) cert: Option<PathBuf>,
-    /// The client certificate's key, PEM [env: CONCLAVE_KEY].
+    /// Private key of the client certificate (PEM) [env: CONCLAVE_KEY].
     #[arg(long, value_name = "FILE", help_heading = HEADING, value_parser = path())]
     pub(crate) key: Option<PathBuf>,
-    /// The region [env: AWS_REGION] [default: the cluster's first].
+    /// Region [env: AWS_REGION] [default: the cluster's default region].
     #[arg(long, value_name = "R", help_heading = HEADING)]
     pub(crate) region: Option<String>,
 }
 
-/// A path that may be empty, which counts as not given.
+/// Parses a path, allowing an empty one, which is treated as unset.
 fn path() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new().map(PathBuf::from)
 }
@@ -76,12 +77,11 @@ impl ConnectionOptions {
     }
 }
 
-/// The variables of the environment. One that is empty counts as not set.
+/// Environment variable lookup that treats empty values as unset.
 #[derive(Clone, Copy)]
 pub(crate) struct Environment<'a>(&'a dyn Fn(&str) -> Option<OsString>);
 
 impl Environment<'static> {
-    /// The variables of this process.
     pub(crate) fn of_process() -> Self {
         Self(&|name| std::env::var_os(name))
     }
@@ -97,36 +97,34 @@ impl Environment<'_> {
     }
 }
 
-/// Addresses, authority and credentials, as far as they are known.
+/// Endpoints, CA and credentials, any of which may be missing.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Connection {
-    /// The nodes' client addresses, comma separated.
+    /// Comma-separated client addresses of the nodes.
     pub(crate) endpoints: Option<String>,
-    /// The authority of the nodes' client ports.
+    /// CA that signs the nodes' server certificates.
     pub(crate) ca: Option<PathBuf>,
-    /// The client certificate.
     pub(crate) cert: Option<PathBuf>,
-    /// The client certificate's key.
     pub(crate) key: Option<PathBuf>,
     pub(crate) region: Option<String>,
-    /// The rest, in a box: every command has a connection, and most have nothing else.
+    /// Boxed because every command embeds a connection, and these fields are rarely set.
     pub(crate) details: Box<Details>,
 }
 
-/// Parts of a connection that are rarely there.
+/// Rarely used parts of a connection.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Details {
-    /// The name of the cluster, if it is a remembered one.
+    /// Name of the saved cluster, if one is used.
     pub(crate) cluster: Option<String>,
-    /// The access key of a caller without a certificate.
+    /// Used when the caller has no certificate.
     pub(crate) access_key: Option<AccessKey>,
-    /// Warning about a setting that may name another cluster and is ignored.
+    /// Warning about an ignored setting that may point to a different cluster.
     pub(crate) unheeded: Option<String>,
-    /// The reason why parts are missing, if there is a better one than that they were not given.
+    /// Why settings are missing, if there is a more specific reason than that they were not provided.
     pub(crate) problem: Option<String>,
 }
 
-/// The addresses of a cluster and the caller's certificate, with nothing missing.
+/// A fully specified connection that uses a client certificate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Whole<'a> {
     pub(crate) endpoints: &'a str,
@@ -135,7 +133,6 @@ pub(crate) struct Whole<'a> {
     pub(crate) key: &'a Path,
 }
 
-/// The caller's credentials.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Caller<'a> {
     Certificate { cert: &'a Path, key: &'a Path },
@@ -143,7 +140,7 @@ pub(crate) enum Caller<'a> {
 }
 
 impl Connection {
-    /// Finds the cluster that the options and the environment name.
+    /// Resolves the connection from the options, the environment and the saved clusters.
     pub(crate) fn find(options: ConnectionOptions, environment: Environment<'_>) -> Self {
         let options = options.without_empty();
         if let Some(name) = options.cluster.clone() {
@@ -182,18 +179,17 @@ impl Connection {
         self
     }
 
-    /// Gives the cluster a name.
     pub(crate) fn called(self, name: &str) -> Self {
         self.with(|details| details.cluster = Some(name.to_owned()))
     }
 
-    /// The same cluster, asked with an access key in the place of a certificate.
+    /// Returns the same connection with an access key instead of a certificate.
     pub(crate) fn signed_with(&self, access_key: AccessKey) -> Self {
         let signed = Self { cert: None, key: None, ..self.clone() };
         signed.with(|details| details.access_key = Some(access_key))
     }
 
-    /// The cluster that the options and the environment describe, whether or not one is remembered.
+    /// Builds a connection from the options and the environment, ignoring saved clusters.
     pub(crate) fn given(options: ConnectionOptions, environment: Environment<'_>) -> Self {
         let options = options.without_empty();
         let given = Self {
@@ -207,7 +203,7 @@ impl Connection {
         given.with_settings_of_aws(environment)
     }
 
-    /// Adds what is missing from the settings of AWS's tools. They are not even read for a caller with a certificate.
+    /// Fills in missing settings from the AWS configuration, which is not read at all if the caller has a certificate.
     fn with_settings_of_aws(self, environment: Environment<'_>) -> Self {
         if self.cert.is_some() || self.key.is_some() {
             return self;
@@ -216,14 +212,14 @@ impl Connection {
         let settings = match aws::Settings::resolve(environment, needs_key) {
             Ok(settings) => settings,
             Err(problem) => {
-                // Without the endpoint, the command would go to a remembered cluster instead of failing.
+                // Keep the endpoint, or the command would fall back to a saved cluster instead of failing.
                 let endpoints = self.endpoints.or_else(|| aws::endpoint_of_environment(environment));
                 let ca = self.ca.or_else(|| environment.path(aws::CA_BUNDLE));
                 return Self { endpoints, ca, ..self }.with(|details| details.problem = Some(problem));
             }
         };
         let endpoints = self.endpoints.or(settings.endpoint);
-        // A profile that is for AWS alone is no reason why there is no cluster.
+        // A profile without an endpoint is meant for AWS itself, so its problems do not explain the missing cluster.
         let (access_key, problem) = (settings.access_key, settings.problem.filter(|_| endpoints.is_some()));
         Self {
             endpoints,
@@ -241,7 +237,7 @@ impl Connection {
         }
     }
 
-    /// A remembered cluster, with the parts that options replace.
+    /// Builds a connection from a saved cluster, with options overriding its settings.
     pub(crate) fn of_remembered(
         name: &str,
         cluster: Remembered,
@@ -265,10 +261,10 @@ impl Connection {
         }
     }
 
-    /// All of it, for commands that need a certificate.
+    /// Returns the complete settings, for commands that require a client certificate.
     ///
     /// # Errors
-    /// [`Usage`] with the parts that are missing.
+    /// Returns [`Usage`] listing the missing settings.
     pub(crate) fn whole(&self) -> Result<Whole<'_>, Usage> {
         let (endpoints, ca) = self.place()?;
         match self {
@@ -277,10 +273,10 @@ impl Connection {
         }
     }
 
-    /// The addresses and the authority.
+    /// Returns the endpoints and the CA.
     ///
     /// # Errors
-    /// [`Usage`] with the parts that are missing.
+    /// Returns [`Usage`] listing the missing settings.
     pub(crate) fn place(&self) -> Result<(&str, &Path), Usage> {
         if let Some(problem) = self.details.problem.as_ref().filter(|_| self.endpoints.is_none() || self.ca.is_none()) {
             return Err(Usage(problem.clone()));
@@ -293,10 +289,10 @@ impl Connection {
         }
     }
 
-    /// The credentials: a certificate, or an access key where there is none.
+    /// Returns the client certificate, or the access key if there is no certificate.
     ///
     /// # Errors
-    /// [`Usage`] with the parts that are missing.
+    /// Returns [`Usage`] listing the missing settings.
     pub(crate) fn caller(&self) -> Result<Caller<'_>, Usage> {
         match (&self.cert, &self.key, &*self.details) {
             (Some(cert), Some(key), _) => Ok(Caller::Certificate { cert, key }),
@@ -316,7 +312,7 @@ impl Connection {
         self.details.problem.clone().map_or_else(|| self.without(&parts), Usage)
     }
 
-    /// The error for parts that are missing.
+    /// Builds the error that lists the missing settings.
     fn without(&self, parts: &[(bool, &str, &str)]) -> Usage {
         let missing = parts.iter().filter(|(is_there, ..)| !is_there);
         let missing: Vec<String> = missing.map(|(_, variable, option)| format!("{variable} ({option})")).collect();
@@ -360,7 +356,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// An environment of a test, with a home directory of its own.
+    /// A test environment with its own home directory.
     pub(crate) struct Home {
         pub(crate) dir: tempfile::TempDir,
         variables: BTreeMap<&'static str, OsString>,

@@ -1,7 +1,7 @@
-//! Clusters that `conclave login` remembers, each in a file of its own beside `config.toml`.
+//! Clusters saved by `conclave login`, one file each, in the configuration directory.
 //!
-//! A file names the certificate and its key, or the profile of AWS's tools, and holds no secret. So a renewed
-//! certificate counts at once.
+//! A file refers to a certificate and key, or to an AWS profile, and contains no secrets. A renewed certificate
+//! therefore takes effect immediately.
 
 use std::fmt;
 use std::fs;
@@ -17,7 +17,7 @@ use super::aws::{self, AccessKey};
 
 const NAME_BYTES: usize = 64;
 
-/// Place and credentials of a cluster.
+/// A saved cluster's endpoints, CA and credential references.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Remembered {
@@ -27,10 +27,10 @@ pub(crate) struct Remembered {
     pub(crate) cert: Option<PathBuf>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) key: Option<PathBuf>,
-    /// The profile of AWS's tools with the caller's access key.
+    /// AWS profile that holds the caller's access key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) aws_profile: Option<String>,
-    /// An access key that is known by its id alone. Its secret was in the environment, so only a session of it is kept.
+    /// ID of an access key whose secret came from the environment. The secret is not saved; only a session is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) access_key_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -49,16 +49,16 @@ impl fmt::Display for Remembered {
 }
 
 impl Remembered {
-    /// Returns whether another entry is of the same place and caller.
+    /// Returns whether `other` has the same endpoints and caller.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let caller = |it: &Self| (it.cert.clone(), it.aws_profile.clone(), it.access_key_id.clone());
         self.endpoints == other.endpoints && caller(self) == caller(other)
     }
 
-    /// The caller's access key, if it has one in the place of a certificate.
+    /// Returns the caller's access key, if it uses one instead of a certificate.
     ///
     /// # Errors
-    /// A profile that is not there any more.
+    /// Fails if the AWS profile no longer exists.
     pub(crate) fn access_key(&self, environment: Environment<'_>) -> Result<Option<AccessKey>, String> {
         if let Some(profile) = &self.aws_profile {
             return aws::access_key_of(profile, environment).map(Some);
@@ -70,7 +70,8 @@ impl Remembered {
     }
 }
 
-/// `$XDG_CONFIG_HOME/conclave`, or `~/.config/conclave`. A relative path counts as not set, as the standard demands.
+/// Returns `$XDG_CONFIG_HOME/conclave` or `~/.config/conclave`. A relative path is ignored, as the XDG specification
+/// requires.
 pub(crate) fn directory(environment: Environment<'_>) -> Option<PathBuf> {
     let base = environment.path("XDG_CONFIG_HOME").filter(|path| path.is_absolute());
     Some(base.or_else(|| Some(environment.path("HOME")?.join(".config")))?.join("conclave"))
@@ -85,7 +86,7 @@ fn file(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
     Ok(directory.join("clusters").join(format!("{name}.toml")))
 }
 
-/// The names of all, in order.
+/// Returns the sorted names of all saved clusters.
 pub(crate) fn names(environment: Environment<'_>) -> Vec<String> {
     let entries = directory(environment).and_then(|directory| fs::read_dir(directory.join("clusters")).ok());
     let name = |entry: fs::DirEntry| Some(entry.file_name().to_str()?.strip_suffix(".toml")?.to_owned());
@@ -94,10 +95,10 @@ pub(crate) fn names(environment: Environment<'_>) -> Vec<String> {
     names
 }
 
-/// The cluster of that name.
+/// Loads a saved cluster.
 ///
 /// # Errors
-/// An unknown name. The error lists the known ones.
+/// Fails on an unknown name, and suggests the known ones.
 pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<Remembered, String> {
     look_up(name, environment)?.ok_or_else(|| {
         let names = names(environment);
@@ -111,10 +112,10 @@ pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<Remembere
     })
 }
 
-/// The cluster of that name, if there is one.
+/// Loads a saved cluster, if it exists.
 ///
 /// # Errors
-/// A text that is no name, and a file that cannot be read.
+/// Fails on an invalid name or an unreadable file.
 pub(crate) fn look_up(name: &str, environment: Environment<'_>) -> Result<Option<Remembered>, String> {
     let path = file(name, environment)?;
     let text = match files::read_text(&path) {
@@ -127,7 +128,7 @@ pub(crate) fn look_up(name: &str, environment: Environment<'_>) -> Result<Option
     files::parse_toml(&text).map(Some).map_err(|error| format!("{} cannot be read: {error}", path.display()))
 }
 
-/// Remembers a cluster, in the place of another one of that name.
+/// Saves a cluster, replacing any with the same name.
 pub(crate) fn keep(name: &str, cluster: &Remembered, environment: Environment<'_>) -> anyhow::Result<()> {
     let path = file(name, environment).map_err(anyhow::Error::msg)?;
     if let Some(directory) = path.parent() {
@@ -136,7 +137,7 @@ pub(crate) fn keep(name: &str, cluster: &Remembered, environment: Environment<'_
     files::replace(&path, Access::Private, toml::to_string(cluster)?.as_bytes())
 }
 
-/// Forgets a cluster. Returns whether it was remembered.
+/// Deletes a saved cluster. Returns whether it existed.
 pub(crate) fn forget(name: &str, environment: Environment<'_>) -> anyhow::Result<bool> {
     let path = file(name, environment).map_err(anyhow::Error::msg)?;
     let is_there = path.exists();

@@ -1,16 +1,16 @@
-//! JSON as people write it: by hand, from a chat, or from a page of documentation.
+//! Diagnoses syntax errors in JSON that was handwritten or pasted from a chat or documentation.
 
 use files::confusables::{lookalike, lookalike_in};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-/// Returns what makes a text no JSON, with its line; `None` if it is JSON.
+/// Describes why `text` is not valid JSON, with the line number, or returns `None` if it is valid.
 ///
-/// The characters that text editors, chats and other languages bring in are named, since a parser only says that it
-/// expected something else there.
+/// Identifies characters introduced by editors, chat tools and other languages, since the parser only reports what it
+/// expected.
 pub(crate) fn json_fault(text: &str) -> Option<String> {
     let error = serde_json::from_str::<IgnoredAny>(text).err()?;
-    // This way it also says what is wrong with a comma.
+    // Parsing into a `Value` gives a more specific error for misplaced commas.
     let error = serde_json::from_str::<Value>(text).err().unwrap_or(error);
     if text.trim().is_empty() {
         return Some("it is empty".to_owned());
@@ -20,7 +20,7 @@ pub(crate) fn json_fault(text: &str) -> Option<String> {
     }
     let number = error.line();
     let line = text.lines().nth(number.saturating_sub(1)).unwrap_or_default();
-    // The column counts bytes, from 1.
+    // The column is a one-based byte offset.
     let at = line.floor_char_boundary(error.column().saturating_sub(1));
     let found = line.get(at..).and_then(foreign).or_else(|| lookalike_in(line));
     Some(match found {
@@ -29,7 +29,7 @@ pub(crate) fn json_fault(text: &str) -> Option<String> {
     })
 }
 
-/// A thing that JSON does not have, at the beginning of `rest`.
+/// Describes non-JSON syntax at the start of `rest`.
 fn foreign(rest: &str) -> Option<String> {
     if ["//", "/*", "#"].iter().any(|start| rest.starts_with(start)) {
         return Some("a comment, which JSON does not have".to_owned());

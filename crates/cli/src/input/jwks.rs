@@ -1,4 +1,4 @@
-//! The keys of an identity provider as people save them: a JWKS, or what they take for one.
+//! Reads an identity provider's signing keys from a JWKS file, and diagnoses common mistakes.
 
 use std::path::Path;
 
@@ -9,10 +9,10 @@ use serde_json::Value;
 use super::json::json_fault;
 use crate::output::warn;
 
-/// Reads a JWKS. A list of keys, or a single key, becomes one.
+/// Reads a JWKS. A bare array of keys, or a single key, is wrapped into one.
 ///
 /// # Errors
-/// The reason why the file holds no keys, or none that can be used.
+/// Fails if the file contains no usable key.
 pub(crate) fn read_jwks(path: &Path) -> anyhow::Result<String> {
     jwks_in(read_text(path)?).with_context(|| format!("{} has no usable keys of an identity provider", path.display()))
 }
@@ -35,7 +35,7 @@ fn jwks_in(text: String) -> anyhow::Result<String> {
     let keys = value.get("keys").unwrap_or(&value);
     let keys = keys.as_array().map_or(std::slice::from_ref(keys), Vec::as_slice);
     let faults: Vec<String> = keys.iter().enumerate().filter_map(|(at, key)| key_fault(at + 1, key)).collect();
-    // One good key is enough.
+    // One usable key is enough.
     anyhow::ensure!(faults.is_empty() || faults.len() < keys.len(), faults.join("; "));
     for fault in faults {
         warn(&format!("a key of the JWKS cannot verify tokens: {fault}"));
@@ -43,7 +43,7 @@ fn jwks_in(text: String) -> anyhow::Result<String> {
     Ok(text)
 }
 
-/// A fault of a key that a person sees best in the file; the nodes judge the rest.
+/// Checks a key for mistakes that are easiest to explain with the file in view. The server validates the rest.
 fn key_fault(number: usize, key: &Value) -> Option<String> {
     let Some(kind) = key.get("kty").and_then(Value::as_str) else { return Some(format!("key {number} has no kty")) };
     if !["RSA", "EC", "OKP"].contains(&kind) {
@@ -92,7 +92,7 @@ mod tests {
         }
         let one_is_good = format!("{{\"keys\": [{KEY}, {}]}}", KEY.replace("RSA", "oct"));
         assert_eq!(jwks_in(one_is_good.clone()).unwrap(), one_is_good);
-        // Whether a list without keys will do is for the nodes to say.
+        // The server decides whether an empty key set is acceptable.
         assert_eq!(jwks_in("{\"keys\": []}".to_owned()).unwrap(), "{\"keys\": []}");
     }
 }

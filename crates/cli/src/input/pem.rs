@@ -1,4 +1,4 @@
-//! Certificates and private keys in files. [`types::pem`] parses them; the errors here add the file's name.
+//! Reads certificates and private keys from PEM files. Errors include the file name.
 
 use std::path::Path;
 
@@ -16,10 +16,7 @@ pub(crate) fn read_certificates(path: &Path) -> anyhow::Result<String> {
     files::read_certificates(path, warn)
 }
 
-/// Reads an unencrypted private key, and returns it in canonical PEM.
-///
-/// # Errors
-/// Names the file and the cause, and never quotes the key.
+/// Reads an unencrypted private key, and returns it in canonical PEM. Errors never quote the key.
 pub(crate) fn read_private_key(path: &Path) -> anyhow::Result<PrivateKeyPem> {
     let mut key = pem::private_key(&Zeroizing::new(read_bytes(path)?))
         .map_err(|cause| Usage(format!("cannot read a private key from {}: {cause}", path.display())))?;
@@ -29,7 +26,7 @@ pub(crate) fn read_private_key(path: &Path) -> anyhow::Result<PrivateKeyPem> {
 /// Reads a certificate chain and its private key.
 ///
 /// # Errors
-/// As [`read_certificates`] and [`read_private_key`], or if the key does not belong to the first certificate.
+/// Fails if either file is unusable, or if the key does not match the first certificate.
 pub(crate) fn read_key_pair(certificate: &Path, key: &Path) -> anyhow::Result<(String, PrivateKeyPem)> {
     let pair = (read_certificates(certificate)?, read_private_key(key)?);
     let checked = net::tls::check_key_pair(&pair.0, &pair.1).map_err(|error| Usage(with_causes(&error)));

@@ -1,4 +1,4 @@
-//! Policies as people have them: in a file, on standard input, among the arguments, or in an answer of `aws`.
+//! Reads policy documents from a file, stdin or an argument, including documents wrapped in `aws` output.
 
 use std::fs::File;
 use std::io;
@@ -16,11 +16,11 @@ use super::json::json_fault;
 use crate::output::warn;
 use crate::prompt;
 
-/// The path that stands for standard input.
+/// Path that means stdin.
 const STDIN: &str = "-";
-/// Begins a path where the AWS CLI takes one in the place of a text.
+/// Prefix that the AWS CLI uses to pass a file instead of a literal value.
 const FILE: &str = "file://";
-/// Characters of an argument that an error repeats.
+/// Maximum number of characters of an argument to quote in an error.
 const ECHOED_CHARS: usize = 64;
 
 /// The characters that a policy may contain.
@@ -31,10 +31,7 @@ enum Charset {
     Unicode,
 }
 
-/// Reads the IAM policy that an argument holds or names: the text itself, `file://PATH`, a path, or `-` for stdin.
-///
-/// # Errors
-/// The reason why it cannot be read, or why it is no JSON.
+/// Reads an IAM policy from an argument: inline JSON, `file://PATH`, a plain path, or `-` for stdin.
 pub(crate) fn policy_of(argument: &str) -> anyhow::Result<String> {
     let text = argument.trim_start_matches('\u{feff}');
     if text.trim_start().starts_with('{') {
@@ -47,16 +44,13 @@ pub(crate) fn policy_of(argument: &str) -> anyhow::Result<String> {
     read(Some(Path::new(argument)), Charset::Latin1)
 }
 
-/// Reads a policy from a file, or from stdin without one.
-///
-/// # Errors
-/// The reason why it cannot be read, or why it is no JSON.
+/// Reads a policy from a file, or from stdin if `path` is `None`.
 pub(crate) fn read_policy(path: Option<&Path>) -> anyhow::Result<String> {
     read(path, Charset::Unicode)
 }
 
 fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
-    // No command sends a longer one.
+    // A larger policy would not fit in a request.
     let most = limits::REQUEST_BODY_BYTES;
     let Some(path) = path.filter(|path| path.as_os_str() != STDIN) else {
         prompt::tell("Reading the policy from the terminal; Ctrl-D on a line of its own ends it")?;
@@ -69,7 +63,7 @@ fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
     text.with_context(|| format!("cannot read the policy from {}", path.display()))
 }
 
-/// Extracts the policy, and checks its characters here because the nodes' errors have no line numbers.
+/// Extracts the policy, and checks its characters here because server errors have no line numbers.
 fn checked_policy(text: &str, charset: Charset) -> anyhow::Result<String> {
     let policy = policy_in(text)?;
     let locate = |c: char| {
@@ -82,14 +76,14 @@ fn checked_policy(text: &str, charset: Charset) -> anyhow::Result<String> {
     if let Some(c) = policy.chars().find(|c| charset == Charset::Latin1 && *c > '\u{ff}') {
         anyhow::bail!("{}. An IAM policy allows only characters up to U+00FF", locate(c));
     }
-    // Inside a string such a character is valid JSON, and silently keeps a statement from matching.
+    // Inside a string, such a character is valid JSON but silently prevents a statement from matching.
     if let Some(c) = policy.chars().find(|c| !c.is_ascii() && lookalike(*c).is_some()) {
         warn(&format!("check the policy: {}", locate(c)));
     }
     Ok(policy)
 }
 
-/// The policy in a text: the whole text, or a part of an answer of `aws`.
+/// Returns the policy in `text`, which is either the document itself or `aws` output that contains it.
 fn policy_in(text: &str) -> anyhow::Result<String> {
     match json_fault(text) {
         Some(fault) => anyhow::bail!(fault),
@@ -97,25 +91,25 @@ fn policy_in(text: &str) -> anyhow::Result<String> {
     }
 }
 
-/// An answer of `aws` or `conclave` that has a policy in it, as an object or as text.
+/// Output of `aws` or `conclave` that contains a policy, as an object or a string.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Answer<'a> {
-    /// Only a policy itself has one.
+    /// Present only in a bare policy document.
     statement: Option<IgnoredAny>,
-    /// Of `iam get-user-policy` and its like.
+    /// From `iam get-user-policy` and similar commands.
     #[serde(borrow)]
     policy_document: Option<&'a RawValue>,
-    /// Of `iam get-policy-version`.
+    /// From `iam get-policy-version`.
     #[serde(borrow)]
     policy_version: Option<Version<'a>>,
-    /// Of `iam get-role`.
+    /// From `iam get-role`.
     #[serde(borrow)]
     role: Option<Role<'a>>,
-    /// Of `secretsmanager get-resource-policy`.
+    /// From `secretsmanager get-resource-policy`.
     #[serde(borrow)]
     resource_policy: Option<&'a RawValue>,
-    /// Of `kms get-key-policy`.
+    /// From `kms get-key-policy`.
     #[serde(borrow)]
     policy: Option<&'a RawValue>,
 }
@@ -134,7 +128,7 @@ struct Role<'a> {
     assume_role_policy_document: Option<&'a RawValue>,
 }
 
-/// The policy inside of an answer; `None` if the text is none.
+/// Extracts the policy from command output, or returns `None` if `text` is not such output.
 fn unwrapped(text: &str) -> Option<String> {
     let answer: Answer<'_> = serde_json::from_str(text).ok()?;
     if answer.statement.is_some() {
@@ -183,7 +177,7 @@ mod tests {
         ] {
             assert_eq!(policy_in(&answer).unwrap().trim_end(), POLICY.trim_end(), "{answer}");
         }
-        // The description of a policy has no text of one. The node says what is wrong.
+        // Policy metadata contains no document. The server reports the error.
         let description = "{\"Policy\": {\"PolicyName\": \"p\"}}";
         assert_eq!(policy_in(description).unwrap(), "{\"PolicyName\": \"p\"}");
     }

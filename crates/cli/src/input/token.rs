@@ -1,4 +1,4 @@
-//! Bearer tokens in files.
+//! Reads bearer tokens from files.
 
 use std::path::Path;
 
@@ -6,10 +6,10 @@ use files::read_text;
 use types::report::Usage;
 use zeroize::Zeroizing;
 
-/// Reads a file that holds one token, without the whitespace around it.
+/// Reads a file that contains a single token and trims surrounding whitespace.
 ///
 /// # Errors
-/// Names the file and the cause, and never quotes the token.
+/// The error names the file and the cause, but never quotes the token.
 pub(crate) fn read_token(path: &Path) -> anyhow::Result<String> {
     let text = Zeroizing::new(read_text(path)?);
     let token = text.trim();

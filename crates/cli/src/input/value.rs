@@ -1,7 +1,7 @@
-//! The sources of a secret value: stdin, a file, or a prompt.
+//! Reads a secret value from stdin, a file or a prompt.
 //!
-//! A value is stored byte for byte. Whatever an editor or a shell may have added to it is told to the person, who
-//! decides.
+//! Values are stored byte for byte. Anything that an editor or shell may have added causes a warning, and the user
+//! decides what to do about it.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
@@ -19,14 +19,14 @@ const WHY_NOT: &str = "a value on the command line is refused, because other use
                        shell keeps it in its history: give it on stdin, with --from-file FILE, or at the prompt";
 const UTF16: &str = "the value is UTF-16 text, in which few programs expect a password: save it as UTF-8, or give --binary to \
                      store these bytes";
-/// Bytes that are read at most: more than a value and the line breaks after it, so that the server rejects the rest.
+/// The read limit. It exceeds the maximum value size plus trailing line breaks, so that the server rejects oversized
+/// input.
 const READ_BYTES: usize = limits::SECRET_VALUE_BYTES + 64;
 
-/// Reads the value from where the arguments say.
+/// Reads the value from the source that `args` selects.
 ///
 /// # Errors
-/// [`Usage`] for a value among the arguments, and for text in UTF-16; otherwise why it cannot be read. No error holds a
-/// part of the value.
+/// Returns [`Usage`] if the value was passed as an argument or is UTF-16 text. No error includes any part of the value.
 pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
     refuse_on_command_line(&args.refused)?;
     let file = args.from_file.as_deref().filter(|path| path.as_os_str() != "-");
@@ -54,7 +54,7 @@ pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
     Ok(value)
 }
 
-/// Refuses a value among the arguments, with the reason.
+/// Rejects a value that was passed as a command-line argument.
 pub(crate) fn refuse_on_command_line(refused: &Refused) -> anyhow::Result<()> {
     if refused.is_there() {
         return Err(Usage(WHY_NOT.to_owned()).into());
@@ -68,9 +68,9 @@ fn bounded(source: impl Read) -> io::Result<Plaintext> {
     Ok(Plaintext::copy_from(&bytes))
 }
 
-/// Removes the final line break and the blank lines after it. Spaces at the end of the last line stay.
+/// Removes the final line break and any blank lines after it. Keeps trailing spaces on the last line.
 fn without_line_end(value: &[u8]) -> &[u8] {
-    // The input was cut off, and must stay too long to be stored.
+    // The input was truncated, so it must remain too long to be stored.
     if value.len() >= READ_BYTES {
         return value;
     }
@@ -83,7 +83,7 @@ fn is_utf16(value: &[u8]) -> bool {
     value.starts_with(b"\xff\xfe") || value.starts_with(b"\xfe\xff")
 }
 
-/// Warnings of bytes that a person does not see in a value, and probably did not mean.
+/// Returns warnings about invisible bytes that the user probably did not intend to store.
 fn additions(value: &[u8]) -> impl Iterator<Item = &'static str> {
     let line = without_line_end(value);
     let found = [

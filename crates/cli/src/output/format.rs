@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use types::Timestamp;
 
-/// Bytes in a unit that leaves up to three digits: `950 MB`.
+/// Formats a byte count with at most three digits, such as `950 MB`.
 pub(crate) fn size(bytes: u64) -> String {
     let (mut whole, mut unit) = (bytes, "B");
     let mut rest = 0;
@@ -17,30 +17,30 @@ pub(crate) fn size(bytes: u64) -> String {
     if whole < 10 && unit != "B" { format!("{whole}.{rest} {unit}") } else { format!("{whole} {unit}") }
 }
 
-/// Seconds: `41 s`, or `0.3 s`.
+/// Formats an elapsed time, such as `41 s` or `0.3 s`.
 pub(crate) fn time(took: Duration) -> String {
     let seconds = took.as_secs();
     if seconds < 10 { format!("{seconds}.{} s", took.subsec_millis() / 100) } else { format!("{seconds} s") }
 }
 
-/// A length of time as it is typed: `30d`.
+/// Formats a duration in command-line syntax, such as `30d`.
 pub(crate) fn span(seconds: u64) -> String {
     let unit = [(86_400, 'd'), (3_600, 'h'), (60, 'm')].into_iter().find(|(unit, _)| seconds.is_multiple_of(*unit));
     unit.map_or_else(|| format!("{seconds}s"), |(unit, letter)| format!("{}{letter}", seconds / unit))
 }
 
-/// The date alone, for people.
+/// Formats the date without the time.
 pub(crate) fn day(at: SystemTime) -> String {
     date(at).chars().take_while(|letter| *letter != 'T').collect()
 }
 
-/// The date to the second, for tables.
+/// Formats a time to the second, for tables.
 pub(crate) fn date_of_second(at: SystemTime) -> String {
     let date = date(at);
     date.split_once('.').map_or_else(|| date.clone(), |(second, _)| format!("{second}Z"))
 }
 
-/// RFC 3339 in UTC; a moment outside the calendar as its distance from 1970.
+/// Formats a time as RFC 3339 in UTC, or as an offset from the Unix epoch if it is out of range.
 pub(crate) fn date(at: SystemTime) -> String {
     match jiff::Timestamp::try_from(at) {
         Ok(timestamp) => timestamp.to_string(),
@@ -48,7 +48,7 @@ pub(crate) fn date(at: SystemTime) -> String {
     }
 }
 
-/// A moment as people and programs read it.
+/// Formats a timestamp as RFC 3339, to the second.
 pub(crate) fn told_time(at: Timestamp) -> String {
     let moment = i64::try_from(at.as_millis()).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     moment.map(|moment| moment.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()).unwrap_or_default()

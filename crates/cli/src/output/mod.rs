@@ -1,7 +1,7 @@
-//! The output of commands: text for people, JSON for programs.
+//! Command output: text for people and JSON for programs.
 //!
-//! Lines of text that a program may read stay as they are, release by release. On a terminal the same answer is a table
-//! with headings, or a sentence.
+//! Plain text lines that scripts may parse are stable across releases. On a terminal, the same result is shown as a
+//! table with headings or as a sentence.
 
 pub(crate) mod format;
 pub mod progress;
@@ -15,30 +15,30 @@ use clap::ValueEnum;
 use serde::Serialize;
 use types::report::Usage;
 
-/// The variable with the form of answers for which no option is given.
+/// The environment variable that sets the default output format.
 const VARIABLE: &str = "CONCLAVE_OUTPUT";
-/// Spaces between two columns.
+/// The number of spaces between columns.
 const GAP: usize = 2;
 
-/// The form of a command's answer on stdout.
+/// The output format on stdout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// For people: tables with headings on a terminal, plain lines elsewhere.
+    /// Tables with headings on a terminal, plain lines otherwise
     #[default]
     Text,
-    /// Tables with headings everywhere.
+    /// Tables with headings, even when redirected
     Table,
-    /// One JSON value; errors are JSON on stderr.
+    /// A single JSON value, with errors as JSON on stderr
     Json,
-    /// Rows for a spreadsheet, of `usage report` alone.
+    /// Comma-separated values (`usage report` only)
     Csv,
 }
 
 impl Output {
-    /// The form that the option or the environment chooses.
+    /// Resolves the format from the command-line option, falling back to the environment.
     ///
     /// # Errors
-    /// [`Usage`] for a variable that names none, and for CSV unless the command has it.
+    /// Returns [`Usage`] if the variable is invalid, or if CSV is requested and the command does not support it.
     pub(crate) fn chosen(option: Option<Self>, has_csv: bool) -> Result<Self, Usage> {
         let chosen = match (option, env::var(VARIABLE)) {
             (Some(output), _) => Ok(output),
@@ -52,12 +52,12 @@ impl Output {
         }
     }
 
-    /// Returns whether a person reads the answer, who wants headings.
+    /// Returns whether to print human-readable output, such as tables with headings.
     pub(crate) fn is_for_a_person(self) -> bool {
         self == Self::Table || self == Self::Text && stdio::stdout_is_terminal()
     }
 
-    /// Prints `json` or what `text` writes.
+    /// Prints `json` in JSON mode, and calls `text` otherwise.
     pub fn print(
         self,
         json: &impl Serialize,
@@ -75,7 +75,7 @@ impl Output {
         Ok(())
     }
 
-    /// Prints `json`, a table for a person, or the lines for a program.
+    /// Prints `json`, a human-readable table or machine-readable lines, depending on the format.
     pub(crate) fn print_table(
         self,
         json: &impl Serialize,
@@ -86,19 +86,19 @@ impl Output {
         self.print(json, |out| if is_for_a_person { table().write(out) } else { lines(out) })
     }
 
-    /// Prints `json`, a sentence for a person, or the line for a program.
+    /// Prints `json`, a human-readable sentence or a machine-readable line, depending on the format.
     pub(crate) fn print_done(self, json: &impl Serialize, sentence: &str, line: &str) -> anyhow::Result<()> {
         let text = if self.is_for_a_person() { sentence } else { line };
         self.print(json, |out| if text.is_empty() { Ok(()) } else { writeln!(out, "{text}") })
     }
 }
 
-/// Rows below headings.
+/// A text table with headings and aligned columns.
 #[derive(Debug)]
 pub(crate) struct Table {
     headings: Vec<String>,
     rows: Vec<Vec<String>>,
-    /// Characters of each column.
+    /// Column widths, in characters.
     widths: Vec<usize>,
 }
 
@@ -109,7 +109,7 @@ impl Table {
         Self { headings, rows: Vec::new(), widths }
     }
 
-    /// Adds a row, with a text for each heading.
+    /// Adds a row with one cell per heading.
     pub(crate) fn row<C: Into<String>>(&mut self, cells: impl IntoIterator<Item = C>) {
         // Escaping changes a cell's width, so it cannot be left to the writer.
         let row: Vec<String> = cells.into_iter().map(|cell| stdio::escape(&cell.into())).collect();
@@ -119,7 +119,6 @@ impl Table {
         self.rows.push(row);
     }
 
-    /// Adds many rows.
     pub(crate) fn with<C: Into<String>, R: IntoIterator<Item = C>>(
         mut self,
         rows: impl IntoIterator<Item = R>,
@@ -128,18 +127,17 @@ impl Table {
         self
     }
 
-    /// Writes headings and rows.
     pub(crate) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         self.write_row(out, &self.headings)?;
         self.write_rows(out)
     }
 
-    /// Writes the rows alone: the next part of a long table.
+    /// Writes the rows without headings, to continue a long table.
     pub(crate) fn write_rows(&self, out: &mut dyn Write) -> io::Result<()> {
         self.rows.iter().try_for_each(|row| self.write_row(out, row))
     }
 
-    /// Forgets the rows that are written, and keeps the widths of the columns.
+    /// Removes all rows but keeps the column widths.
     pub(crate) fn clear(&mut self) {
         self.rows.clear();
     }
@@ -154,18 +152,17 @@ impl Table {
     }
 }
 
-/// Warns on stderr.
 pub fn warn(text: &str) {
     say("warning: ", text);
 }
 
-/// Tells on stderr what is no part of the answer.
+/// Prints an informational message to stderr, keeping it out of the command's output.
 pub(crate) fn note(text: &str) {
     say("", text);
 }
 
 fn say(what: &str, text: &str) {
-    // The command goes on, also if nobody reads it.
+    // A closed stderr must not fail the command.
     let _unread = stdio::write_document(&mut stdio::stderr(), &format!("{what}{text}"));
 }
 

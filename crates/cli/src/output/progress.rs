@@ -17,7 +17,7 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub struct Progress {
     meter: Meter,
-    /// Absent without a terminal.
+    /// `None` if stderr is not a terminal.
     display: Option<(Sender<Update>, JoinHandle<()>)>,
 }
 
@@ -33,7 +33,7 @@ impl Progress {
         let meter = Meter::default();
         let display = stdio::stderr_is_terminal().then(|| {
             let ((sender, updates), meter) = (mpsc::channel(), meter.clone());
-            // The command does not depend on its progress line.
+            // A drawing error must not fail the command.
             (sender, thread::spawn(move || drop(draw(&meter, &updates))))
         });
         Self { meter, display }
@@ -44,7 +44,7 @@ impl Progress {
         &self.meter
     }
 
-    /// Names what the command is doing from now on.
+    /// Sets the name of the current phase.
     pub fn phase(&self, name: &'static str) {
         self.deferred_phase(name)();
     }

@@ -56,7 +56,7 @@ pub(crate) fn stderr() -> Escaped<StderrLock<'static>> {
     Escaped(io::stderr().lock())
 }
 
-/// Returns standard output without escaping: for secret values, backups and output that contains no user's text.
+/// Returns standard output without escaping, for secret values, backups and output that contains no user-supplied text.
 pub(crate) fn raw_stdout() -> StdoutLock<'static> {
     io::stdout().lock()
 }

@@ -7,10 +7,10 @@ use client::SecretValue;
 use super::stdio;
 use crate::error::with_hint;
 
-/// The value byte for byte; on a terminal with a line end behind it.
+/// Writes a value verbatim, adding a newline on a terminal.
 ///
 /// # Errors
-/// Bytes that are no text, on a terminal.
+/// Refuses to write binary data to a terminal.
 pub(crate) fn print_value(value: &SecretValue) -> anyhow::Result<()> {
     let mut out = stdio::raw_stdout();
     if out.is_terminal() && value.is_binary() && !is_text(value.expose_bytes()) {

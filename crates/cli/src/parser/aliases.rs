@@ -1,7 +1,7 @@
-//! Command lines as users of other tools type them.
+//! Parses the command line, allowing for the conventions of other tools.
 //!
-//! `--secret-id prod/db`, as `aws` wants it, is taken where the name is an argument of its own here. `conclave get` is
-//! refused with the command that is meant.
+//! AWS-style options such as `--secret-id prod/db` are accepted in place of positional arguments. `conclave get` fails
+//! with a suggestion for the full command.
 
 use std::ffi::OsString;
 
@@ -10,13 +10,13 @@ use clap::{CommandFactory, Error, FromArgMatches};
 
 use super::{Cli, help};
 
-/// Commands whose subcommands are looked through for a word that stands alone, in this order.
+/// Command groups to search, in order, when a subcommand is given without its group.
 const GROUPS: [&str; 4] = ["secret", "cluster", "operator", "key"];
-/// Words of other tools.
+/// Subcommand names from other tools, and their equivalents.
 const SYNONYMS: [(&str, &str); 6] =
     [("ls", "list"), ("rm", "delete"), ("read", "get"), ("write", "put"), ("set", "put"), ("new", "create")];
 
-/// Reads the command line of this process. Ends the process for one that is wrong, and after help.
+/// Parses the process's arguments. Exits on a usage error or after printing help.
 pub(crate) fn parse() -> Cli {
     let words: Vec<OsString> = std::env::args_os().collect();
     read(&words).unwrap_or_else(|error| error.exit())
@@ -43,7 +43,7 @@ fn read_exactly(words: &[OsString]) -> Result<Cli, Error> {
     Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
-/// Puts the values of options that are arguments here into their places; `None` if there are none.
+/// Rewrites AWS-style options as positional arguments. Returns `None` if there are none.
 fn with_arguments(words: &[OsString]) -> Option<Vec<OsString>> {
     let command = Cli::command();
     let (mut last, mut end) = (&command, 1);
@@ -55,9 +55,9 @@ fn with_arguments(words: &[OsString]) -> Option<Vec<OsString>> {
     let (before, behind) = words.split_at_checked(end)?;
     let mut behind = behind.to_vec();
     let mut values = Vec::new();
-    // The first ones only: behind an argument without a name there is no place for one with a name.
+    // Only leading positionals can be rewritten, so stop at the first one that was not passed as an option.
     for argument in last.get_positionals() {
-        // Tags of `aws` are `Key=team,Value=payments`, which would be a tag named `Key` here.
+        // `aws` writes tags as `Key=team,Value=payments`, which would be parsed as a tag named `Key`.
         if argument.get_id() == "tags" {
             break;
         }
@@ -70,7 +70,7 @@ fn with_arguments(words: &[OsString]) -> Option<Vec<OsString>> {
     (!values.is_empty()).then(|| [before, &values, &behind].concat())
 }
 
-/// Takes an option and its value out of the words.
+/// Removes an option from `words` and returns its value.
 fn take(words: &mut Vec<OsString>, option: &str) -> Option<OsString> {
     let with_value = format!("{option}=");
     let place = words.iter().position(|word| word == option || word.to_string_lossy().starts_with(&with_value))?;
@@ -81,7 +81,7 @@ fn take(words: &mut Vec<OsString>, option: &str) -> Option<OsString> {
     }
 }
 
-/// Names the command that a word alone stands for.
+/// Suggests the full command when a subcommand was given without its group.
 fn with_tip(mut error: Error, words: &[OsString]) -> Error {
     let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else { return error };
     let is_first = words.get(1).is_some_and(|word| word.as_os_str() == typed.as_str());

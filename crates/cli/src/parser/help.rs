@@ -1,4 +1,4 @@
-//! The command line as people see it: examples above the options, and names of secrets under the Tab key.
+//! Adds usage examples to the help output, and tab completion for secret and cluster names.
 
 use clap::builder::styling::{AnsiColor, Styles};
 use clap::{Arg, Command, CommandFactory};
@@ -15,10 +15,10 @@ pub(super) const STYLES: Styles = Styles::styled()
     .literal(AnsiColor::Cyan.on_default().bold())
     .placeholder(AnsiColor::Cyan.on_default());
 
-/// The help of a command: its examples stand above its options, of which those of the connection come last.
+/// Help layout that puts examples before the options. Connection options come last.
 const TEMPLATE: &str = "{before-help}{about-with-newline}\n{usage-heading} {usage}{examples}\n\n{all-args}";
 
-/// Examples by the words of their command. A test reads each as a command line.
+/// Examples, keyed by subcommand path. A test checks that each one parses.
 const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "",
@@ -246,7 +246,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The whole command line.
+/// Builds the full command definition, with examples and completers.
 pub(crate) fn command() -> Command {
     let root = dressed(Cli::command().styles(STYLES), "");
     let template = groups::template(&root, &examples_section(""));
@@ -285,7 +285,7 @@ fn is_connection_detail(argument: &Arg) -> bool {
     argument.get_help_heading() == Some(HEADING) && !matches!(argument.get_id().as_str(), "cluster" | "output")
 }
 
-/// Lets shells complete what only the cluster or the user's files know.
+/// Attaches a dynamic completer to arguments whose values come from the cluster or the user's files.
 fn completed(argument: Arg) -> Arg {
     match argument.get_id().as_str() {
         "secret_id" => argument.add(ArgValueCompleter::new(names::of_secrets)),
@@ -298,7 +298,7 @@ fn completed(argument: Arg) -> Arg {
 mod tests {
     use super::*;
 
-    /// The arguments of the last `conclave` in a line of a shell.
+    /// Returns the arguments of the last `conclave` invocation in a shell line.
     fn arguments(line: &str) -> Vec<String> {
         let (_, command) = line.rsplit_once("conclave ").unwrap();
         let mut words = vec![String::new()];

@@ -35,11 +35,11 @@ use crate::commands::usage::args::UsageCommand;
 use crate::connection::{Connection, ConnectionOptions, HEADING};
 use crate::output::Output;
 
-/// A replicated secrets store that speaks the AWS Secrets Manager API.
+/// A replicated secrets store, compatible with the AWS Secrets Manager API.
 #[derive(Debug, Parser)]
 #[command(name = "conclave", version = VERSION, arg_required_else_help = true)]
 pub(crate) struct Cli {
-    /// The form of the answer [env: CONCLAVE_OUTPUT] [default: text].
+    /// Output format [env: CONCLAVE_OUTPUT] [default: text].
     #[arg(long, short, global = true, value_enum, help_heading = HEADING)]
     pub(crate) output: Option<Output>,
     #[command(subcommand)]
@@ -48,76 +48,80 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Runs one node.
+    /// Run a node.
     Server(ServerArgs),
-    /// Runs a whole cluster on this machine, for development and tests.
+    /// Run a local cluster for development and testing.
     Dev(DevArgs),
-    /// Makes a new cluster's keys and certificates.
+    /// Initialize a cluster, issue certificates, seal and unseal.
     #[command(subcommand)]
     Operator(OperatorCommand),
-    /// Restores a cluster from a backup: makes the first node, to which others are added.
+    /// Restore a cluster from a backup.
+    ///
+    /// Creates the first node. Add the others with `cluster add-node`.
     Restore(Box<RestoreArgs>),
-    /// Looks at a cluster and changes its members.
+    /// Inspect the cluster and manage membership, upgrades and CAs.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Makes backups of a cluster, and looks after them.
+    /// Create, verify and schedule backups.
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Reads and writes secrets.
+    /// Read and write secrets.
     #[command(subcommand)]
     Secret(SecretCommand),
-    /// Makes and uses keys.
+    /// Manage and use KMS keys.
     #[command(subcommand)]
     Key(KeyCommand),
-    /// Administers the accounts of tenants.
+    /// Manage tenant accounts.
     #[command(subcommand)]
     Account(AccountCommand),
-    /// Finds events in the audit trail, and proves it: who has asked for what, and what came of it.
+    /// Search and verify the audit trail.
     #[command(subcommand)]
     Audit(AuditCommand),
-    /// Reports usage and its cost.
+    /// Report usage and cost.
     #[command(subcommand)]
     Usage(UsageCommand),
-    /// Registers the rotators that change passwords, and the hosts and users that they may use.
+    /// Manage rotators and the hosts and users they may access.
     #[command(subcommand)]
     Rotator(RotatorCommand),
-    /// Administers users, groups, roles and their policies.
+    /// Manage users, groups, roles and policies.
     #[command(subcommand)]
     Iam(Box<IamCommand>),
-    /// Explains decisions, and finds faults in policies.
+    /// Explain access decisions and check policies.
     #[command(subcommand)]
     Policy(IamPolicyCommand),
-    /// Begins sessions, and tells who the caller is.
+    /// Get temporary credentials and show the caller's identity.
     #[command(subcommand)]
     Sts(Box<StsCommand>),
-    /// Remembers a cluster, or begins a session for the commands that follow: with an MFA code, of a role, or both.
+    /// Save a cluster's connection settings or start a session.
+    ///
+    /// Subsequent commands use the session, which can be authenticated with an MFA code, assume a role, or both.
     Login(Box<LoginArgs>),
-    /// Forgets the session, and the cluster that `--cluster` names.
+    /// Discard the session and the saved cluster named by `--cluster`.
     Logout {
         #[command(flatten)]
         connection: ConnectionOptions,
     },
-    /// Opens the web console in a browser, signed in as the sender of the commands.
+    /// Open the web console, signed in with your current identity.
     ///
-    /// The link is good once, for 60 seconds.
+    /// The sign-in link works once and expires after 60 seconds.
     Console {
-        /// Prints the link and opens no browser.
+        /// Print the link instead of opening a browser.
         #[arg(long)]
         print: bool,
-        /// Prints the SHA-256 of the console's certificate, to compare with what the browser shows.
+        /// Print the SHA-256 fingerprint of the console's certificate, to compare with the browser's.
         #[arg(long, conflicts_with = "print")]
         fingerprint: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Tells who the commands are sent by, and to which cluster and region.
+    /// Show the current identity, cluster and region.
     Whoami {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Prints the completions of a shell.
+    /// Print a shell completion script.
     Completions {
-        /// The shell.
+        /// Shell to generate the script for.
         shell: Shell,
     },
     /// Write the man pages into a directory, for packaging.
@@ -126,10 +130,10 @@ pub(crate) enum Command {
         /// The output directory.
         dir: PathBuf,
     },
-    /// Loads the library of a token for the process that has started it, and answers on its pipes.
+    /// Load a PKCS#11 library and serve the parent process over pipes.
     #[command(name = PKCS11_HELPER, hide = true)]
     Pkcs11Helper,
-    /// Carries out a step of a rotation for the process that has started it, and asks that process on its pipes.
+    /// Run a rotation step, communicating with the parent process over pipes.
     #[command(name = ROTATOR_HELPER, hide = true)]
     RotatorHelper,
 }

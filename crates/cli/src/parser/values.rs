@@ -5,7 +5,7 @@ use std::time::Duration;
 use types::Timestamp;
 use types::report::Usage;
 
-/// Reads a length of time with its unit.
+/// Parses a duration with a unit suffix.
 pub(crate) fn age(text: &str) -> Result<Duration, String> {
     let wrong = || "a whole number with its unit, such as 30m, 12h or 7d".to_owned();
     let unit = text.chars().last().ok_or_else(wrong)?;
@@ -20,13 +20,13 @@ pub(crate) fn age(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_secs(u64::from(count) * seconds))
 }
 
-/// Reads a time with its offset from UTC.
+/// Parses a timestamp that includes a UTC offset.
 pub(crate) fn moment(text: &str) -> Result<Timestamp, String> {
     let moment: jiff::Timestamp = text.parse().map_err(|_| "a time such as 2026-12-24T02:00Z".to_owned())?;
     u64::try_from(moment.as_millisecond()).map(Timestamp::from_millis).map_err(|_| "a time after 1970".to_owned())
 }
 
-/// A tag as it stands on the command line.
+/// Parses a `KEY=VALUE` argument.
 pub(crate) fn pair(tag: &str) -> anyhow::Result<(&str, &str)> {
     tag.split_once('=').ok_or_else(|| Usage(format!("the tag {tag} is not KEY=VALUE")).into())
 }

@@ -1,4 +1,4 @@
-//! The secrets that operators type in: passphrases and shares, never among the arguments.
+//! Prompts for passphrases and unseal shares, which are never accepted as command-line arguments.
 
 mod shares;
 mod terminal;
@@ -13,14 +13,14 @@ use crate::output::{stdio, warn};
 
 pub(crate) use self::shares::Shares;
 
-/// Bytes of one line that are read.
 const MAX_LINE_BYTES: u64 = 4 << 10;
-/// The first character of a file that was saved with a byte-order mark.
+/// The byte-order mark.
 const MARK: char = '\u{feff}';
-/// Bytes that a new passphrase has at least; the nodes insist on it too.
+/// The minimum length of a new passphrase, in bytes. Nodes enforce the same limit.
 const SHORTEST_PASSPHRASE: usize = 12;
 
-/// One line, without its end; `None` at the end of stdin. At a terminal the prompt is shown and what is typed is not.
+/// Reads one line without its line ending, or returns `None` at end of input. On a terminal, shows `prompt` and
+/// disables echo.
 pub(crate) fn line(prompt: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
     if io::stdin().is_terminal() {
         return hidden(prompt, usize::try_from(MAX_LINE_BYTES)?);
@@ -28,22 +28,22 @@ pub(crate) fn line(prompt: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
     from(io::stdin().lock())
 }
 
-/// One line from the terminal, of `most` bytes at most, which is not shown.
+/// Reads a line of at most `most` bytes from the terminal, with echo disabled.
 pub(crate) fn hidden(prompt: &str, most: usize) -> anyhow::Result<Option<Zeroizing<String>>> {
     terminal::read_hidden(prompt, most).context("cannot read what is typed")
 }
 
-/// Sets the last words of the command if it is interrupted while something is typed; `None` for none.
+/// Sets or clears the message to print if a signal interrupts the command during hidden input.
 pub(crate) fn if_interrupted(words: Option<String>) {
     terminal::if_interrupted(words);
 }
 
-/// Ends the hiding of what is typed, at the end of a command.
+/// Restores terminal echo when the command finishes.
 pub(crate) fn end() {
     terminal::show();
 }
 
-/// The next line of `source` with its line break; `None` at the end.
+/// Reads the next line, including its line ending. Returns `None` at end of input.
 fn raw_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(MAX_LINE_BYTES)?));
     let read = source.take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes).context("cannot read a line of stdin")?;
@@ -64,16 +64,14 @@ fn from(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<String>>> {
     Ok(Some(line))
 }
 
-/// Returns whether a person sits at the terminal and sees the output. A script is asked nothing, also one that was
-/// started from a terminal and keeps the output.
+/// Returns whether stdin, stdout and stderr are all terminals. Scripts are never prompted, including those that run
+/// from a terminal and capture the output.
 pub(crate) fn is_a_person() -> bool {
     io::stdin().is_terminal() && stdio::stdout_is_terminal() && stdio::stderr_is_terminal()
 }
 
-/// Asks a person whether to go on, who has to type `word` for it. Scripts go on.
-///
-/// # Errors
-/// When anything else is typed.
+/// Asks an interactive user to confirm by typing `word`, and fails on any other input. Non-interactive runs proceed
+/// without asking.
 pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     if !is_a_person() {
         return Ok(());
@@ -84,7 +82,7 @@ pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Says something to a person who is about to type; scripts are told nothing.
+/// Prints instructions ahead of a prompt, if stdin is a terminal.
 pub(crate) fn tell(text: &str) -> anyhow::Result<()> {
     if io::stdin().is_terminal() {
         terminal::ask(&format!("{text}\n"))?;
@@ -92,7 +90,7 @@ pub(crate) fn tell(text: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A passphrase that is in use.
+/// Reads an existing passphrase.
 pub(crate) fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let typed = line("Passphrase (not shown): ")?.context("stdin has no passphrase")?;
     anyhow::ensure!(!typed.is_empty(), "the line for the passphrase is empty");
@@ -102,7 +100,8 @@ pub(crate) fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
     Ok(Zeroizing::new(typed.as_bytes().to_vec()))
 }
 
-/// A warning about characters that an editor may have added. They are never removed: that would change the key.
+/// Returns a warning about invisible characters that an editor may have added. They are never stripped, because that
+/// would change the key.
 fn invisible_addition(passphrase: &str) -> Option<&'static str> {
     if passphrase.starts_with(MARK) {
         Some("the passphrase on stdin begins with a byte-order mark, which counts: save the file without one")
@@ -115,11 +114,11 @@ fn invisible_addition(passphrase: &str) -> Option<&'static str> {
     }
 }
 
-/// A new passphrase, typed twice at a terminal.
+/// Reads and validates a new passphrase. On a terminal, it must be entered twice.
 pub(crate) fn new_passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let prompt = format!("New passphrase, {SHORTEST_PASSPHRASE} characters or more (not shown): ");
     let typed = line(&prompt)?.context("stdin has no passphrase")?;
-    // Nobody could type such a passphrase later. A zero is half of a character of UTF-16.
+    // Such a passphrase could never be typed in later. NUL bytes indicate UTF-16.
     anyhow::ensure!(
         !typed.starts_with(MARK) && !typed.contains('\0'),
         "stdin is UTF-16, or has a byte-order mark: save the file as UTF-8 without one"

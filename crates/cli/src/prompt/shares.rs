@@ -1,4 +1,4 @@
-//! Shares of a root key, as people type them in one after the other.
+//! Reads unseal shares, one at a time, from a terminal or a pipe.
 
 use std::io::{self, BufRead, IsTerminal};
 
@@ -10,17 +10,17 @@ use super::{MARK, line, raw_line, terminal};
 /// Consecutive empty lines after which piped input is rejected.
 const MAX_EMPTY_LINES: usize = 100;
 
-/// The shares that were typed so far.
+/// Tracks the shares entered so far.
 ///
-/// At a terminal each is looked at when it is typed, so that a slip costs one share and not all of them. Scripts give
-/// their lines to the cluster unchecked, until the end of stdin or an empty line after a complete set.
+/// On a terminal, each share is validated as it is entered, so a typo means retyping only that share. Piped lines are
+/// passed to the cluster unchecked, until end of input or an empty line after a complete set.
 pub(crate) struct Shares {
-    /// The sets that can be wanted; empty where they are not known.
+    /// The acceptable share sets, or empty if they are unknown.
     known: Vec<ShareSet>,
     typed: Vec<Typed>,
-    /// The set of each share that a script has piped in.
+    /// The set that each piped share belongs to.
     piped: Vec<ShareSet>,
-    /// True once the piped lines have a complete set or a malformed share. An empty line then ends the input.
+    /// Whether the piped input has included a complete set or a malformed share. An empty line then ends the input.
     may_end: bool,
 }
 
@@ -32,13 +32,13 @@ struct Typed {
 }
 
 impl Shares {
-    /// Begins with the ids of the providers whose shares may be wanted.
+    /// Creates a reader that expects shares for the given provider IDs.
     pub(crate) fn of<'a>(providers: impl IntoIterator<Item = &'a str>) -> Self {
         let known = providers.into_iter().filter_map(ShareSet::of_provider_id).collect();
         Self { known, typed: Vec::new(), piped: Vec::new(), may_end: false }
     }
 
-    /// The next share; `None` when there are no more.
+    /// Reads the next share, or returns `None` at end of input.
     pub(crate) fn next(&mut self) -> anyhow::Result<Option<Zeroizing<String>>> {
         if !io::stdin().is_terminal() {
             return self.next_piped(io::stdin().lock());
@@ -81,19 +81,20 @@ impl Shares {
         anyhow::bail!("stdin has {MAX_EMPTY_LINES} empty lines where a share is expected")
     }
 
-    /// Returns whether so many sets are complete. What a script types is not counted: it ends by itself.
+    /// Returns whether at least `sets` sets are complete. Piped shares are not counted, because piped input ends on its
+    /// own.
     pub(crate) fn are_enough_for(&self, sets: usize) -> bool {
         let first_of = |(place, typed): &(usize, &Typed)| !self.typed[..*place].iter().any(|one| one.set == typed.set);
         let firsts = self.typed.iter().enumerate().filter(first_of);
         firsts.filter(|(_, typed)| self.count(typed.set) >= usize::from(typed.threshold)).count() >= sets
     }
 
-    /// Forgets the last share, which no node has taken.
+    /// Discards the last share after no node accepted it.
     pub(crate) fn was_refused(&mut self) {
         self.typed.pop();
     }
 
-    /// Takes notice of a share, or says what is wrong with it.
+    /// Validates and records a share. The error is a message for the user.
     fn take(&mut self, text: &str) -> Result<(), String> {
         let share = Share::parse(text).map_err(|error| format!("This share {error}"))?;
         if !self.known.is_empty() && !self.known.contains(&share.set()) {

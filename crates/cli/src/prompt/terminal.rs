@@ -1,8 +1,7 @@
-//! The terminal while secrets are typed: nothing is shown from the first prompt until the command ends.
+//! Hidden terminal input. Echo is disabled from the first prompt until the command exits.
 //!
-//! Echo stays off between two prompts too, because a pasted text arrives while the command is busy with the line
-//! before. What was pasted and not read is thrown away at the end, or the shell would show it, run it and keep it in
-//! its history.
+//! Echo stays off between prompts because pasted text arrives while the command is still processing the previous line.
+//! Unread input is discarded on exit; otherwise the shell would display it, run it and save it in its history.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -14,16 +13,16 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::output::stdio;
 
-/// The terminal's settings before the first prompt; `None` while it shows what is typed.
+/// The terminal settings from before the first prompt, or `None` while echo is enabled.
 static SHOWN: Mutex<Option<Termios>> = Mutex::new(None);
 
-/// The last words of an interrupted command.
+/// The message to print if the command is interrupted.
 static LAST_WORDS: Mutex<Option<String>> = Mutex::new(None);
 
-/// Signals that end a command, Ctrl-C among them.
+/// The signals that terminate a command, including Ctrl-C.
 const ENDING: [SignalKind; 4] =
     [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()];
-/// Exit status of a command that a signal has ended, as shells count it, without the signal's number.
+/// By shell convention, a process killed by a signal exits with this value plus the signal number.
 const ENDED_BY_SIGNAL: i32 = 128;
 
 const DELETE: u8 = 0x7f;
@@ -33,7 +32,7 @@ const END: u8 = 0x04;
 /// Ctrl-U.
 const CLEAR: u8 = 0x15;
 
-/// Hides typed characters until [`show`] or the end of the process, in whatever way it ends.
+/// Disables echo until [`show`] is called or the process exits, including by signal or panic.
 fn hide() -> io::Result<()> {
     let mut shown = lock();
     if shown.is_some() {
@@ -51,10 +50,10 @@ fn hide() -> io::Result<()> {
     Ok(())
 }
 
-/// Puts the terminal back as it was before the first prompt.
+/// Restores the original terminal settings and discards unread input.
 pub(super) fn show() {
     if let Some(before) = lock().take() {
-        // A terminal that is gone shows nothing.
+        // Nothing needs restoring if the terminal is gone.
         let _gone = tcsetattr(io::stdin(), OptionalActions::Flush, &before);
     }
 }
@@ -67,7 +66,7 @@ fn lock() -> MutexGuard<'static, Option<Termios>> {
     SHOWN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Without echo, and byte by byte: a terminal that collects lines cuts them at 4095 bytes without a word.
+/// Returns settings with echo and canonical mode disabled. Canonical mode silently truncates lines at 4095 bytes.
 fn hidden(before: &Termios) -> Termios {
     let mut hidden = before.clone();
     hidden.local_modes -= LocalModes::ECHO | LocalModes::ECHONL | LocalModes::ICANON;
@@ -76,7 +75,7 @@ fn hidden(before: &Termios) -> Termios {
     hidden
 }
 
-/// Has signals put the terminal back before they end the process, and hides again what is typed after Ctrl-Z and `fg`.
+/// Installs signal handlers that restore the terminal before exiting, and disable echo again after Ctrl-Z and `fg`.
 fn watch_signals() -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     let entered = runtime.enter();
@@ -106,7 +105,7 @@ fn watch_signals() -> io::Result<()> {
     Ok(())
 }
 
-/// Asks for a line that is not shown, of `most` bytes at most; `None` for Ctrl-D at its beginning.
+/// Prompts for a hidden line of at most `most` bytes. Returns `None` for Ctrl-D on an empty line.
 pub(super) fn read_hidden(prompt: &str, most: usize) -> io::Result<Option<Zeroizing<String>>> {
     hide()?;
     ask(prompt)?;
@@ -119,7 +118,7 @@ pub(super) fn read_hidden(prompt: &str, most: usize) -> io::Result<Option<Zeroiz
     line
 }
 
-/// Writes to the terminal that the operator looks at, wherever the output goes.
+/// Writes to the user's terminal, even if stderr is redirected.
 pub(super) fn ask(prompt: &str) -> io::Result<()> {
     let mut terminal: Box<dyn Write> = if stdio::stderr_is_terminal() {
         Box::new(stdio::stderr())
@@ -133,9 +132,9 @@ pub(super) fn ask(prompt: &str) -> io::Result<()> {
     terminal.flush()
 }
 
-/// Collects a line of what `next` gives, with the keys that correct it.
+/// Reads a line from the bytes that `next` returns, handling the line editing keys.
 fn read_line(most: usize, mut next: impl FnMut() -> io::Result<Option<u8>>) -> io::Result<Option<Zeroizing<String>>> {
-    // Never grows, so no part of it is left behind in a smaller allocation.
+    // Preallocated, because a reallocation would leave a copy of the secret in freed memory.
     let mut line = Zeroizing::new(Vec::with_capacity(most));
     loop {
         match next()? {
@@ -143,7 +142,7 @@ fn read_line(most: usize, mut next: impl FnMut() -> io::Result<Option<u8>>) -> i
             None | Some(END) if line.is_empty() => return Ok(None),
             None | Some(END) => break,
             Some(DELETE | BACKSPACE) => {
-                // The whole character, of which only the first byte is none of 10xxxxxx.
+                // Remove the whole character: its UTF-8 continuation bytes (10xxxxxx) and its leading byte.
                 while line.pop().is_some_and(|byte| byte & 0xc0 == 0x80) {}
             }
             Some(CLEAR) => line.zeroize(),

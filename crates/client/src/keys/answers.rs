@@ -1,4 +1,4 @@
-//! The answers of the operations on keys.
+//! Response types of KMS operations.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -13,43 +13,43 @@ use crate::value::SecretValue;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Page<T> {
-    /// The entries of the page.
+    /// The entries on this page.
     pub entries: Vec<T>,
-    /// The marker of the next page; absent on the last page.
+    /// The marker for the next page, or `None` on the last page.
     pub next_marker: Option<String>,
-    /// The log index of the state that this shows, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
-/// The metadata of a key.
+/// A key's metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyMetadata {
-    /// The account that has it.
+    /// The ID of the account that owns the key.
     pub aws_account_id: String,
-    /// The id.
+    /// The key ID.
     pub key_id: String,
-    /// The ARN.
+    /// The key's ARN.
     pub arn: String,
-    /// Time of creation.
+    /// When the key was created.
     pub creation_date: SystemTime,
     /// True if the key's state is `Enabled`.
     pub enabled: bool,
-    /// The description; may be empty.
+    /// The key's description, which may be empty.
     pub description: String,
-    /// `Enabled`, `Disabled`, `PendingDeletion` or another word of AWS's.
+    /// `Enabled`, `Disabled`, `PendingDeletion` or another AWS key state.
     pub key_state: String,
-    /// The end of the deletion window.
+    /// When the key will be deleted, if its deletion is scheduled.
     pub deletion_date: Option<SystemTime>,
-    /// `CUSTOMER`, or `AWS` for a key that the cluster made by itself.
+    /// `CUSTOMER`, or `AWS` for a key that the cluster created automatically.
     pub key_manager: String,
-    /// `SYMMETRIC_DEFAULT`.
+    /// The key type: `SYMMETRIC_DEFAULT`.
     pub key_spec: String,
-    /// `ENCRYPT_DECRYPT`.
+    /// The key usage: `ENCRYPT_DECRYPT`.
     pub key_usage: String,
-    /// The origin of the material: `AWS_KMS`.
+    /// The origin of the key material: `AWS_KMS`.
     pub origin: String,
-    /// The material that encrypts.
+    /// The ID of the key material that is used for encryption.
     pub current_key_material_id: Option<String>,
 }
 
@@ -78,23 +78,23 @@ impl KeyMetadata {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyEntry {
-    /// The id.
+    /// The key ID.
     pub key_id: String,
-    /// The ARN.
+    /// The key's ARN.
     pub key_arn: String,
 }
 
-/// A key in its deletion window.
+/// A key that is scheduled for deletion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScheduledDeletion {
     /// The key's ARN.
     pub key_id: String,
-    /// The end of the window.
+    /// When the key will be deleted.
     pub deletion_date: SystemTime,
-    /// The window's length.
+    /// The waiting period, in days.
     pub pending_window_in_days: i64,
-    /// The log index of the write, or a later one.
+    /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
 
@@ -109,19 +109,19 @@ impl ScheduledDeletion {
     }
 }
 
-/// An alias.
+/// A key alias.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Alias {
-    /// The name, with `alias/`.
+    /// The name, including the `alias/` prefix.
     pub alias_name: String,
-    /// The ARN.
+    /// The alias's ARN.
     pub alias_arn: String,
-    /// The id of its key.
+    /// The ID of the key that the alias refers to.
     pub target_key_id: Option<String>,
-    /// Time of creation.
+    /// When the alias was created.
     pub creation_date: Option<SystemTime>,
-    /// Time when the alias last got a key.
+    /// When the alias was last associated with a key.
     pub last_updated_date: Option<SystemTime>,
 }
 
@@ -137,19 +137,19 @@ impl Alias {
     }
 }
 
-/// The rotation of a key.
+/// A key's automatic rotation settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RotationStatus {
     /// The key's ARN.
     pub key_id: String,
-    /// True if the key is rotated by period.
+    /// True if automatic rotation is enabled.
     pub key_rotation_enabled: bool,
-    /// The period.
+    /// The number of days between automatic rotations.
     pub rotation_period_in_days: Option<i64>,
-    /// The end of the period.
+    /// When the next automatic rotation is due.
     pub next_rotation_date: Option<SystemTime>,
-    /// The log index of the state that this shows, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
@@ -165,17 +165,17 @@ impl RotationStatus {
     }
 }
 
-/// Material of a key.
+/// One version of a key's material.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeyRotation {
-    /// The material.
+    /// The ID of the key material.
     pub key_material_id: String,
     /// `CURRENT` or `NON_CURRENT`.
     pub key_material_state: Option<String>,
-    /// Time when the material was made; absent for the first one.
+    /// When the rotation took place, or `None` for the initial key material.
     pub rotation_date: Option<SystemTime>,
-    /// `AUTOMATIC` or `ON_DEMAND`; absent for the first one.
+    /// `AUTOMATIC` or `ON_DEMAND`, or `None` for the initial key material.
     pub rotation_type: Option<String>,
 }
 
@@ -198,7 +198,7 @@ pub struct Encrypted {
     pub ciphertext_blob: Vec<u8>,
     /// The key's ARN.
     pub key_id: String,
-    /// The log index of the state that it was decided on, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
@@ -208,11 +208,11 @@ pub struct Encrypted {
 pub struct Decrypted {
     /// The plaintext.
     pub plaintext: SecretValue,
-    /// The ARN of the key that had encrypted it.
+    /// The ARN of the key that encrypted the data.
     pub key_id: String,
-    /// The key material that had encrypted the plaintext.
+    /// The ID of the key material that encrypted the data.
     pub key_material_id: String,
-    /// The log index of the state that it was decided on, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
@@ -227,21 +227,21 @@ impl Decrypted {
     }
 }
 
-/// The result of a new encryption under another key.
+/// The result of a re-encryption.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReEncrypted {
-    /// The ciphertext.
+    /// The new ciphertext.
     pub ciphertext_blob: Vec<u8>,
-    /// The ARN of the key that had encrypted it.
+    /// The ARN of the source key.
     pub source_key_id: String,
-    /// The ARN of the key that has encrypted it now.
+    /// The ARN of the destination key.
     pub key_id: String,
-    /// The material that had encrypted it.
+    /// The ID of the source key material.
     pub source_key_material_id: String,
-    /// The material that has encrypted it now.
+    /// The ID of the destination key material.
     pub destination_key_material_id: String,
-    /// The log index of the state that it was decided on, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
@@ -258,19 +258,19 @@ impl ReEncrypted {
     }
 }
 
-/// A data key.
+/// A data key in plaintext and encrypted form.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct DataKey {
-    /// The key in the clear.
+    /// The plaintext data key.
     pub plaintext: SecretValue,
-    /// The same, encrypted.
+    /// The encrypted data key.
     pub ciphertext_blob: Vec<u8>,
-    /// The ARN of the key that has encrypted it.
+    /// The ARN of the key that encrypted the data key.
     pub key_id: String,
-    /// The material that has encrypted it.
+    /// The ID of the key material that encrypted the data key.
     pub key_material_id: String,
-    /// The log index of the state that it was decided on, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
@@ -290,49 +290,49 @@ impl DataKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SealedDataKey {
-    /// The key, encrypted.
+    /// The encrypted data key.
     pub ciphertext_blob: Vec<u8>,
-    /// The ARN of the key that has encrypted it.
+    /// The ARN of the key that encrypted the data key.
     pub key_id: String,
-    /// The material that has encrypted it.
+    /// The ID of the key material that encrypted the data key.
     pub key_material_id: String,
-    /// The log index of the state that it was decided on, or a later one.
+    /// The log index of the state that was read, or a later index.
     pub applied_index: u64,
 }
 
-/// A grant that was made.
+/// A newly created grant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CreatedGrant {
-    /// Stands for it when it is retired.
+    /// A token that identifies the grant when retiring it.
     pub grant_token: String,
-    /// The id.
+    /// The grant ID.
     pub grant_id: String,
-    /// The log index of the write, or a later one.
+    /// The log index of the write, or a later index.
     pub applied_index: u64,
 }
 
-/// A grant.
+/// A grant, which allows a principal to use a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Grant {
     /// The key's ARN.
     pub key_id: String,
-    /// The id.
+    /// The grant ID.
     pub grant_id: String,
-    /// The name that it was given.
+    /// The grant's name, if it has one.
     pub name: Option<String>,
-    /// Time of creation.
+    /// When the grant was created.
     pub creation_date: Option<SystemTime>,
-    /// The principal that the grant allows something.
+    /// The principal that receives the permissions.
     pub grantee_principal: String,
     /// The principal that may retire the grant.
     pub retiring_principal: Option<String>,
-    /// The operations that are allowed.
+    /// The allowed operations.
     pub operations: Vec<String>,
-    /// Pairs that the encryption context must have.
+    /// Pairs that a request's encryption context must include.
     pub context_subset: Option<BTreeMap<String, String>>,
-    /// The encryption context that a request must have.
+    /// Pairs that a request's encryption context must match exactly.
     pub context_equals: Option<BTreeMap<String, String>>,
 }
 

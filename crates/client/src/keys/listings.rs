@@ -1,4 +1,4 @@
-//! Listings of keys and of what belongs to them, for [`Client::list`](crate::Client::list).
+//! Paginated KMS requests, for use with [`Client::list`](crate::Client::list).
 
 use proto::keys::v1 as pb;
 
@@ -6,56 +6,56 @@ use super::answers::{Alias, Grant, KeyEntry, KeyRotation};
 use super::requests::ListGrants;
 use crate::listing::listings;
 
-/// All keys.
+/// A request to list all keys.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct ListKeys(pb::ListKeysRequest);
 
-/// The aliases of all keys, or of one.
+/// A request to list the aliases of all keys or of one key.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct ListAliases(pb::ListAliasesRequest);
 
 impl ListAliases {
-    /// Lists the aliases of this key only.
+    /// Lists only the aliases of this key.
     pub fn key_id(mut self, key_id: impl Into<String>) -> Self {
         self.0.key_id = Some(key_id.into());
         self
     }
 }
 
-/// All the material of a key, the first too.
+/// A request to list all of a key's material, including the initial version.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ListKeyRotations(pb::ListKeyRotationsRequest);
 
 impl ListKeyRotations {
-    /// Names the key.
+    /// Creates a request for the given key.
     pub fn new(key_id: impl Into<String>) -> Self {
         let include_key_material = Some("ALL_KEY_MATERIAL".to_owned());
         Self(pb::ListKeyRotationsRequest { key_id: key_id.into(), include_key_material, ..Default::default() })
     }
 }
 
-/// The tags of a key.
+/// A request to list a key's tags.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ListResourceTags(pb::ListResourceTagsRequest);
 
 impl ListResourceTags {
-    /// Names the key.
+    /// Creates a request for the given key.
     pub fn new(key_id: impl Into<String>) -> Self {
         Self(pb::ListResourceTagsRequest { key_id: key_id.into(), ..Default::default() })
     }
 }
 
-/// The grants that a principal may retire.
+/// A request to list the grants that a principal may retire.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ListRetirableGrants(pb::ListRetirableGrantsRequest);
 
 impl ListRetirableGrants {
-    /// Names the principal.
+    /// Creates a request for the given principal.
     pub fn new(retiring_principal: impl Into<String>) -> Self {
         Self(pb::ListRetirableGrantsRequest { retiring_principal: retiring_principal.into(), ..Default::default() })
     }

@@ -1,21 +1,21 @@
-//! Keys, which encrypt secrets and the data of programs.
+//! KMS keys, which encrypt secrets and application data.
 //!
 //! ```no_run
 //! # async fn run() -> Result<(), Box<dyn std::error::Error>> {
 //! use client::keys::{CreateKey, Decrypt, Encrypt};
 //!
 //! let keys = client::Client::from_env()?.keys();
-//! let key = keys.create_key(CreateKey::default().description("of the billing app")).await?;
+//! let key = keys.create_key(CreateKey::default().description("Billing app key")).await?;
 //! keys.create_alias("alias/billing", &key.key_id).await?;
-//! let sealed = keys.encrypt(Encrypt::new("alias/billing", "hunter2").context("app", "billing")).await?;
-//! let opened = keys.decrypt(Decrypt::new(sealed.ciphertext_blob).context("app", "billing")).await?;
-//! # let _ = opened;
+//! let encrypted = keys.encrypt(Encrypt::new("alias/billing", "hunter2").context("app", "billing")).await?;
+//! let decrypted = keys.decrypt(Decrypt::new(encrypted.ciphertext_blob).context("app", "billing")).await?;
+//! # let _ = decrypted;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! A key is named by its id or its ARN; where something is encrypted or decrypted, and in [`Keys::describe_key`], also
-//! by an alias or an alias's ARN. Writes carry no token, so none is repeated when its outcome is unknown.
+//! A key is identified by its ID or ARN. Cryptographic operations and [`Keys::describe_key`] also accept an alias name
+//! or alias ARN. Writes have no idempotency token, so they are not retried if their outcome is unknown.
 
 mod answers;
 mod listings;
@@ -38,7 +38,7 @@ use crate::failover::Cluster;
 use crate::fate::Repeat;
 use crate::value::SecretValue;
 
-/// The keys of a cluster, as one caller sees them. Clones are cheap and share the connections of the [`Client`].
+/// Client for KMS operations. Clones are cheap and share the connections of the [`Client`].
 #[derive(Clone)]
 pub struct Keys {
     cluster: Arc<Cluster>,
@@ -52,37 +52,37 @@ impl std::fmt::Debug for Keys {
 }
 
 impl Client {
-    /// The keys of the cluster.
+    /// Returns a client for KMS operations.
     pub fn keys(&self) -> Keys {
         Keys { cluster: self.cluster.clone() }
     }
 }
 
-/// Keys and their states.
+/// Key lifecycle and tags.
 impl Keys {
-    /// Makes a key.
+    /// Creates a key.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn create_key(&self, request: CreateKey) -> Result<KeyMetadata, Error> {
         let answer = self.cluster.call(Repeat::Never, request.0).await?;
         KeyMetadata::of(answer.key_metadata)
     }
 
-    /// Describes a key.
+    /// Returns a key's metadata.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn describe_key(&self, key_id: impl Into<String>) -> Result<KeyMetadata, Error> {
         let message = pb::DescribeKeyRequest { key_id: key_id.into(), ..Default::default() };
         let answer = self.cluster.call(Repeat::Read, message).await?;
         KeyMetadata::of(answer.key_metadata)
     }
 
-    /// Lists keys, a page from `marker` on.
+    /// Returns one page of keys, starting at `marker`.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_keys(&self, marker: Option<String>) -> Result<Page<KeyEntry>, Error> {
         let answer = self.cluster.call(Repeat::Read, pb::ListKeysRequest { limit: None, marker }).await?;
         let entry = |pb::KeyListEntry { key_id, key_arn }| KeyEntry { key_id, key_arn };
@@ -93,10 +93,10 @@ impl Keys {
         })
     }
 
-    /// Gives a key another description; an empty one takes it away. Answers the log index of the write.
+    /// Sets a key's description, or clears it if `description` is empty. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn update_key_description(
         &self,
         key_id: impl Into<String>,
@@ -107,31 +107,32 @@ impl Keys {
         Ok(answer.applied_index)
     }
 
-    /// Makes a disabled key usable again. Answers the log index of the write.
+    /// Enables a disabled key. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn enable_key(&self, key_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::EnableKeyRequest { key_id: key_id.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;
         Ok(answer.applied_index)
     }
 
-    /// Makes a key unusable: every request that begins after the answer finds it disabled, on every node. Answers the
-    /// log index of the write.
+    /// Disables a key. Every request that starts after this call returns sees the key as disabled, on every node.
+    /// Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn disable_key(&self, key_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::DisableKeyRequest { key_id: key_id.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;
         Ok(answer.applied_index)
     }
 
-    /// Has a key deleted after a window of 7 to 30 days, or else 30. What it has encrypted is lost then.
+    /// Schedules a key for deletion after a waiting period of 7 to 30 days (default 30). Data encrypted under the key
+    /// is unrecoverable once the key is deleted.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn schedule_key_deletion(
         &self,
         key_id: impl Into<String>,
@@ -141,20 +142,20 @@ impl Keys {
         ScheduledDeletion::of(self.cluster.call(Repeat::Never, message).await?)
     }
 
-    /// Takes a key out of its deletion window. It is disabled then. Answers its ARN.
+    /// Cancels a scheduled key deletion and leaves the key disabled. Returns the key's ARN.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn cancel_key_deletion(&self, key_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::CancelKeyDeletionRequest { key_id: key_id.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;
         Ok(answer.key_id)
     }
 
-    /// Sets tags of a key; one that it has gets the new value. Answers the log index of the write.
+    /// Adds tags to a key, overwriting the values of existing ones. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn tag_resource<K: Into<String>, V: Into<String>>(
         &self,
         key_id: impl Into<String>,
@@ -166,10 +167,10 @@ impl Keys {
         Ok(answer.applied_index)
     }
 
-    /// Removes tags of a key. Answers the log index of the write.
+    /// Removes tags from a key. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn untag_resource<K: Into<String>>(
         &self,
         key_id: impl Into<String>,
@@ -181,10 +182,10 @@ impl Keys {
         Ok(answer.applied_index)
     }
 
-    /// Lists the tags of a key, a page from `marker` on.
+    /// Returns one page of a key's tags, starting at `marker`.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_resource_tags(
         &self,
         key_id: impl Into<String>,
@@ -202,10 +203,10 @@ impl Keys {
 
 /// Aliases.
 impl Keys {
-    /// Gives a key one more name, `alias/...`. Answers the log index of the write.
+    /// Creates an alias (`alias/...`) for a key. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn create_alias(
         &self,
         alias_name: impl Into<String>,
@@ -216,10 +217,10 @@ impl Keys {
         Ok(answer.applied_index)
     }
 
-    /// Has an alias stand for another key. Answers the log index of the write.
+    /// Points an alias at another key. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn update_alias(
         &self,
         alias_name: impl Into<String>,
@@ -230,20 +231,20 @@ impl Keys {
         Ok(answer.applied_index)
     }
 
-    /// Takes an alias away; its key stays. Answers the log index of the write.
+    /// Deletes an alias without affecting its key. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn delete_alias(&self, alias_name: impl Into<String>) -> Result<u64, Error> {
         let message = pb::DeleteAliasRequest { alias_name: alias_name.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;
         Ok(answer.applied_index)
     }
 
-    /// Lists the aliases of a key or of all, a page from `marker` on.
+    /// Returns one page of aliases, for one key or for all keys, starting at `marker`.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_aliases(&self, key_id: Option<String>, marker: Option<String>) -> Result<Page<Alias>, Error> {
         let message = pb::ListAliasesRequest { key_id, limit: None, marker };
         let answer = self.cluster.call(Repeat::Read, message).await?;
@@ -257,10 +258,11 @@ impl Keys {
 
 /// Rotation.
 impl Keys {
-    /// Has a key rotated every so many days, 90 to 2560; 365 if it is left out. Answers the log index of the write.
+    /// Enables automatic key rotation with a period of 90 to 2560 days (default 365). Returns the log index of the
+    /// write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn enable_key_rotation(
         &self,
         key_id: impl Into<String>,
@@ -271,39 +273,40 @@ impl Keys {
         Ok(answer.applied_index)
     }
 
-    /// Ends that. Answers the log index of the write.
+    /// Disables automatic key rotation. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn disable_key_rotation(&self, key_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::DisableKeyRotationRequest { key_id: key_id.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;
         Ok(answer.applied_index)
     }
 
-    /// Tells whether and when a key is rotated.
+    /// Returns whether automatic rotation is enabled for a key, and when the next one is due.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn get_key_rotation_status(&self, key_id: impl Into<String>) -> Result<RotationStatus, Error> {
         let message = pb::GetKeyRotationStatusRequest { key_id: key_id.into() };
         Ok(RotationStatus::of(self.cluster.call(Repeat::Read, message).await?))
     }
 
-    /// Rotates a key now. What its older material has encrypted stays readable. Answers its ARN.
+    /// Rotates a key immediately. Data encrypted under older key material can still be decrypted. Returns the key's
+    /// ARN.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn rotate_key_on_demand(&self, key_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::RotateKeyOnDemandRequest { key_id: key_id.into() };
         let answer = self.cluster.call(Repeat::Never, message).await?;
         Ok(answer.key_id)
     }
 
-    /// Lists all the material of a key, the first too, a page from `marker` on.
+    /// Returns one page of a key's material versions, including the initial one, starting at `marker`.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_key_rotations(
         &self,
         key_id: impl Into<String>,
@@ -322,44 +325,45 @@ impl Keys {
 
 /// Encryption.
 impl Keys {
-    /// Encrypts.
+    /// Encrypts data under a key.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn encrypt(&self, request: Encrypt) -> Result<Encrypted, Error> {
         let answer = self.cluster.call(Repeat::Read, request.into_message()).await?;
         let pb::EncryptResponse { ciphertext_blob, key_id, applied_index, .. } = answer;
         Ok(Encrypted { ciphertext_blob, key_id, applied_index })
     }
 
-    /// Decrypts.
+    /// Decrypts a ciphertext.
     ///
     /// # Errors
-    /// [`Error`]; InvalidCiphertextException for whatever does not open, without a reason.
+    /// Returns an [`Error`] if the request fails. Any ciphertext that cannot be decrypted yields
+    /// InvalidCiphertextException, without further detail.
     pub async fn decrypt(&self, request: Decrypt) -> Result<Decrypted, Error> {
         Ok(Decrypted::of(self.cluster.call(Repeat::Read, request.0).await?))
     }
 
-    /// Decrypts and encrypts under another key or in another context; the plaintext does not leave the cluster.
+    /// Re-encrypts a ciphertext under another key or encryption context. The plaintext never leaves the cluster.
     ///
     /// # Errors
-    /// As of [`Self::decrypt`].
+    /// See [`Self::decrypt`].
     pub async fn re_encrypt(&self, request: ReEncrypt) -> Result<ReEncrypted, Error> {
         Ok(ReEncrypted::of(self.cluster.call(Repeat::Read, request.0).await?))
     }
 
-    /// Draws a data key, in the clear and encrypted.
+    /// Generates a data key and returns it in plaintext and encrypted form.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn generate_data_key(&self, request: GenerateDataKey) -> Result<DataKey, Error> {
         Ok(DataKey::of(self.cluster.call(Repeat::Read, request.0).await?))
     }
 
-    /// Draws a data key, encrypted only.
+    /// Generates a data key and returns it in encrypted form only.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn generate_data_key_without_plaintext(&self, request: GenerateDataKey) -> Result<SealedDataKey, Error> {
         let message = request.without_plaintext();
         let answer = self.cluster.call(Repeat::Read, message).await?;
@@ -368,10 +372,10 @@ impl Keys {
         Ok(SealedDataKey { ciphertext_blob, key_id, key_material_id, applied_index })
     }
 
-    /// Draws bytes, 1 to 1024.
+    /// Generates 1 to 1024 random bytes.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn generate_random(&self, number_of_bytes: i64) -> Result<SecretValue, Error> {
         let message = pb::GenerateRandomRequest { number_of_bytes: Some(number_of_bytes) };
         let mut answer = self.cluster.call(Repeat::Read, message).await?;
@@ -381,10 +385,10 @@ impl Keys {
 
 /// Policies and grants.
 impl Keys {
-    /// Gives a key another policy, in JSON. Answers the log index of the write.
+    /// Replaces a key's policy with a JSON document. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn put_key_policy(
         &self,
         key_id: impl Into<String>,
@@ -401,40 +405,40 @@ impl Keys {
         Ok(answer.applied_index)
     }
 
-    /// Shows the policy of a key.
+    /// Returns a key's policy.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn get_key_policy(&self, key_id: impl Into<String>) -> Result<String, Error> {
         let message = pb::GetKeyPolicyRequest { key_id: key_id.into(), policy_name: None };
         let answer = self.cluster.call(Repeat::Read, message).await?;
         Ok(answer.policy)
     }
 
-    /// Lists the names of a key's policies, of which there is one.
+    /// Lists a key's policy names. There is always exactly one.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_key_policies(&self, key_id: impl Into<String>) -> Result<Vec<String>, Error> {
         let message = pb::ListKeyPoliciesRequest { key_id: key_id.into(), ..Default::default() };
         let answer = self.cluster.call(Repeat::Read, message).await?;
         Ok(answer.policy_names)
     }
 
-    /// Allows a principal to use a key.
+    /// Creates a grant, which allows a principal to use a key.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn create_grant(&self, request: CreateGrant) -> Result<CreatedGrant, Error> {
         let answer = self.cluster.call(Repeat::Never, request.0).await?;
         let pb::CreateGrantResponse { grant_token, grant_id, applied_index } = answer;
         Ok(CreatedGrant { grant_token, grant_id, applied_index })
     }
 
-    /// Lists the grants of a key, one page.
+    /// Returns one page of a key's grants.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_grants(&self, request: impl Into<ListGrants>) -> Result<Page<Grant>, Error> {
         let answer = self.cluster.call(Repeat::Read, request.into().0).await?;
         Ok(Page {
@@ -444,10 +448,10 @@ impl Keys {
         })
     }
 
-    /// Lists the grants that a principal may retire, a page from `marker` on.
+    /// Returns one page of the grants that a principal may retire, starting at `marker`.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn list_retirable_grants(
         &self,
         retiring_principal: impl Into<String>,
@@ -463,28 +467,28 @@ impl Keys {
         })
     }
 
-    /// Ends a grant. Answers the log index of the write.
+    /// Revokes a grant. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn revoke_grant(&self, key_id: impl Into<String>, grant_id: impl Into<String>) -> Result<u64, Error> {
         let message = pb::RevokeGrantRequest { key_id: key_id.into(), grant_id: grant_id.into(), dry_run: false };
         let answer = self.cluster.call(Repeat::Never, message).await?;
         Ok(answer.applied_index)
     }
 
-    /// Ends a grant by its token. Answers the log index of the write.
+    /// Retires a grant by its token. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn retire_grant(&self, grant_token: impl Into<String>) -> Result<u64, Error> {
         self.retire(pb::RetireGrantRequest { grant_token: Some(grant_token.into()), ..Default::default() }).await
     }
 
-    /// Ends a grant by its id and the ARN of its key. Answers the log index of the write.
+    /// Retires a grant by key ARN and grant ID. Returns the log index of the write.
     ///
     /// # Errors
-    /// [`Error`].
+    /// Returns an [`Error`] if the request fails.
     pub async fn retire_grant_of(&self, key_id: impl Into<String>, grant_id: impl Into<String>) -> Result<u64, Error> {
         let (key_id, grant_id) = (Some(key_id.into()), Some(grant_id.into()));
         self.retire(pb::RetireGrantRequest { key_id, grant_id, ..Default::default() }).await

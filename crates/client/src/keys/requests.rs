@@ -1,41 +1,41 @@
-//! The requests of the operations on keys.
+//! Request builders for KMS operations.
 
 use proto::keys::v1 as pb;
 
 use crate::value::SecretValue;
 
-/// A key to be made.
+/// A request to create a key.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct CreateKey(pub(super) pb::CreateKeyRequest);
 
 impl CreateKey {
-    /// The description.
+    /// Sets the key's description.
     pub fn description(mut self, description: impl Into<String>) -> Self {
         self.0.description = Some(description.into());
         self
     }
 
-    /// The key policy, in JSON. The default allows the account's root.
+    /// Sets the key policy, as JSON. The default policy allows access by the account root.
     pub fn policy(mut self, policy: impl Into<String>) -> Self {
         self.0.policy = Some(policy.into());
         self
     }
 
-    /// Accepts a policy under which the caller could not change it again.
+    /// Allows a policy that would prevent the caller from changing the policy again.
     pub const fn bypass_policy_lockout_safety_check(mut self) -> Self {
         self.0.bypass_policy_lockout_safety_check = true;
         self
     }
 
-    /// One more tag.
+    /// Adds a tag.
     pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.0.tags.push(pb::Tag { tag_key: key.into(), tag_value: value.into() });
         self
     }
 }
 
-/// Something to be encrypted, 1 to 4096 bytes.
+/// A request to encrypt 1 to 4096 bytes.
 #[derive(Debug)]
 #[must_use]
 pub struct Encrypt {
@@ -43,7 +43,7 @@ pub struct Encrypt {
 }
 
 impl Encrypt {
-    /// Names the key, also by an alias, and gives what is to be encrypted.
+    /// Creates a request to encrypt `plaintext` under a key, which is identified by its ID, ARN or alias.
     pub fn new(key_id: impl Into<String>, plaintext: impl Into<SecretValue>) -> Self {
         let mut message = pb::EncryptRequest::default();
         message.key_id = key_id.into();
@@ -52,7 +52,7 @@ impl Encrypt {
         Self { message }
     }
 
-    /// One more pair of the encryption context, which is not secret and must be the same in [`Decrypt`].
+    /// Adds a pair to the encryption context. The context is not secret, and [`Decrypt`] must supply the same one.
     pub fn context(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.message.encryption_context.insert(key.into(), value.into());
         self
@@ -63,37 +63,38 @@ impl Encrypt {
     }
 }
 
-/// Something to be decrypted.
+/// A request to decrypt a ciphertext.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Decrypt(pub(super) pb::DecryptRequest);
 
 impl Decrypt {
-    /// Gives the ciphertext, which names its key.
+    /// Creates a request. The ciphertext identifies its own key.
     pub fn new(ciphertext_blob: impl Into<Vec<u8>>) -> Self {
         Self(pb::DecryptRequest { ciphertext_blob: ciphertext_blob.into(), ..Default::default() })
     }
 
-    /// One more pair of the encryption context, as it was in [`Encrypt`].
+    /// Adds a pair to the encryption context, which must match the one used with [`Encrypt`].
     pub fn context(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.0.encryption_context.insert(key.into(), value.into());
         self
     }
 
-    /// The key that must have encrypted it, also by an alias.
+    /// Requires that the ciphertext was encrypted under this key (ID, ARN or alias).
     pub fn key_id(mut self, key_id: impl Into<String>) -> Self {
         self.0.key_id = Some(key_id.into());
         self
     }
 }
 
-/// Something to be encrypted anew.
+/// A request to re-encrypt a ciphertext.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ReEncrypt(pub(super) pb::ReEncryptRequest);
 
 impl ReEncrypt {
-    /// Gives the ciphertext, and names the key that is to encrypt it now, also by an alias.
+    /// Creates a request to re-encrypt a ciphertext under the destination key, which is identified by its ID, ARN or
+    /// alias.
     pub fn new(ciphertext_blob: impl Into<Vec<u8>>, destination_key_id: impl Into<String>) -> Self {
         Self(pb::ReEncryptRequest {
             ciphertext_blob: ciphertext_blob.into(),
@@ -102,50 +103,51 @@ impl ReEncrypt {
         })
     }
 
-    /// One more pair of the context that it has.
+    /// Adds a pair to the ciphertext's current encryption context.
     pub fn source_context(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.0.source_encryption_context.insert(key.into(), value.into());
         self
     }
 
-    /// One more pair of the context that it gets.
+    /// Adds a pair to the new encryption context.
     pub fn destination_context(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.0.destination_encryption_context.insert(key.into(), value.into());
         self
     }
 
-    /// The key that must have encrypted it, also by an alias.
+    /// Requires that the ciphertext was encrypted under this key (ID, ARN or alias).
     pub fn source_key_id(mut self, key_id: impl Into<String>) -> Self {
         self.0.source_key_id = Some(key_id.into());
         self
     }
 }
 
-/// A data key to be drawn.
+/// A request to generate a data key.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct GenerateDataKey(pub(super) pb::GenerateDataKeyRequest);
 
 impl GenerateDataKey {
-    /// Names the key that encrypts it, also by an alias. It has 256 bits unless something else is said.
+    /// Creates a request for a data key that is encrypted under `key_id` (ID, ARN or alias). The default length is 256
+    /// bits.
     pub fn new(key_id: impl Into<String>) -> Self {
         let key_spec = Some("AES_256".to_owned());
         Self(pb::GenerateDataKeyRequest { key_id: key_id.into(), key_spec, ..Default::default() })
     }
 
-    /// The length, `AES_256` or `AES_128`.
+    /// Sets the length as `AES_256` or `AES_128`.
     pub fn key_spec(mut self, key_spec: impl Into<String>) -> Self {
         (self.0.key_spec, self.0.number_of_bytes) = (Some(key_spec.into()), None);
         self
     }
 
-    /// The length in bytes, 1 to 1024.
+    /// Sets the length in bytes, from 1 to 1024.
     pub fn number_of_bytes(mut self, number_of_bytes: i64) -> Self {
         (self.0.key_spec, self.0.number_of_bytes) = (None, Some(number_of_bytes));
         self
     }
 
-    /// One more pair of the encryption context, which is not secret and must be the same in [`Decrypt`].
+    /// Adds a pair to the encryption context. The context is not secret, and [`Decrypt`] must supply the same one.
     pub fn context(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.0.encryption_context.insert(key.into(), value.into());
         self
@@ -165,13 +167,14 @@ impl GenerateDataKey {
     }
 }
 
-/// A grant to be made.
+/// A request to create a grant.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct CreateGrant(pub(super) pb::CreateGrantRequest);
 
 impl CreateGrant {
-    /// Names the key, the principal by its ARN, and the allowed operations: `Decrypt`, `Encrypt`, ...
+    /// Creates a request that allows a principal, identified by its ARN, to use a key for operations such as `Decrypt`
+    /// and `Encrypt`.
     pub fn new<O: Into<String>>(
         key_id: impl Into<String>,
         grantee_principal: impl Into<String>,
@@ -185,26 +188,27 @@ impl CreateGrant {
         })
     }
 
-    /// The ARN of who may retire it.
+    /// Sets the ARN of the principal that may retire the grant.
     pub fn retiring_principal(mut self, principal: impl Into<String>) -> Self {
         self.0.retiring_principal = Some(principal.into());
         self
     }
 
-    /// Makes a repetition harmless: the same request under the same name makes no second grant.
+    /// Sets the grant's name, which makes the request idempotent: repeating it with the same name does not create a
+    /// second grant.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.0.name = Some(name.into());
         self
     }
 
-    /// One more pair that the encryption context must have.
+    /// Adds a pair that the encryption context must include.
     pub fn context_subset(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         let constraints = self.0.constraints.get_or_insert_default();
         constraints.encryption_context_subset.get_or_insert_default().pairs.insert(key.into(), value.into());
         self
     }
 
-    /// One more pair of the context that the encryption context must be.
+    /// Adds a pair to the set that the encryption context must match exactly.
     pub fn context_equals(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         let constraints = self.0.constraints.get_or_insert_default();
         constraints.encryption_context_equals.get_or_insert_default().pairs.insert(key.into(), value.into());
@@ -212,30 +216,30 @@ impl CreateGrant {
     }
 }
 
-/// The grants of a key to list.
+/// A request to list a key's grants.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct ListGrants(pub(super) pb::ListGrantsRequest);
 
 impl ListGrants {
-    /// Names the key.
+    /// Creates a request for the given key.
     pub fn new(key_id: impl Into<String>) -> Self {
         Self(pb::ListGrantsRequest { key_id: key_id.into(), ..Default::default() })
     }
 
-    /// The one with this id.
+    /// Lists only the grant with this ID.
     pub fn grant_id(mut self, grant_id: impl Into<String>) -> Self {
         self.0.grant_id = Some(grant_id.into());
         self
     }
 
-    /// Lists the grants to this principal only.
+    /// Lists only the grants for this grantee.
     pub fn grantee_principal(mut self, principal: impl Into<String>) -> Self {
         self.0.grantee_principal = Some(principal.into());
         self
     }
 
-    /// The marker of the page, as the previous page gave it.
+    /// Continues from the marker returned with the previous page.
     pub fn marker(mut self, marker: impl Into<String>) -> Self {
         self.0.marker = Some(marker.into());
         self

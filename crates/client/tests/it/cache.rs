@@ -1,4 +1,4 @@
-//! Kept values, on a cluster in memory and a clock of the test's.
+//! Tests of the secret cache, using an in-memory cluster and virtual time.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use client::{Cached, Error, ErrorCode};
 use futures_util::future::join_all;
 use tokio::time::{advance, sleep, timeout};
 
-/// Longer than any value goes without a question.
+/// Longer than the longest poll interval.
 const SOON: Duration = Duration::from_secs(10 * 60);
 
 fn text(cached: &Cached) -> Result<String, Error> {
     Ok(cached.current()?.value.expose_str().unwrap().to_owned())
 }
 
-/// Waits on the clock of the test until something holds.
+/// Waits in virtual time until the condition holds.
 async fn until(mut holds: impl FnMut() -> bool) {
     let wait = async {
         while !holds() {
@@ -32,7 +32,7 @@ async fn a_kept_value_costs_one_request_until_it_changes() {
     let handles = join_all((0..100).map(|_| client.cached("prod/db"))).await;
     let db = handles.into_iter().next().unwrap().unwrap();
     assert_eq!((text(&db).unwrap().as_str(), cluster.reads()), ("one", 1));
-    // The watch has begun and has nothing new to tell.
+    // The watch has started and has no changes to report.
     sleep(Duration::from_secs(60)).await;
     assert!(!db.is_stale() && db.age() <= Duration::from_secs(10), "{:?}", db.age());
     assert_eq!((text(&client.cached("prod/db").await.unwrap()).unwrap().as_str(), cluster.reads()), ("one", 1));
@@ -81,7 +81,7 @@ async fn a_value_that_may_not_be_read_any_more_is_dropped_when_the_watch_says_so
     let cluster = TestCluster::default();
     cluster.put("prod/db", "one");
     let db = cluster.client().cached("prod/db").await.unwrap();
-    // The watch has begun.
+    // Let the watch start.
     sleep(Duration::from_secs(1)).await;
     for code in [ErrorCode::AccessDenied, ErrorCode::DecryptionFailure] {
         cluster.refuse_value("prod/db", Some(code));

@@ -1,4 +1,4 @@
-//! Client certificates that are renewed, and the ones that nodes refuse.
+//! Tests of client certificate renewal and rejection.
 
 use std::fs;
 use std::path::Path;
@@ -45,7 +45,7 @@ async fn a_certificate_that_nodes_refuse_is_named_with_its_file_and_nothing_was_
         (&["spiffe://corp/billing"][..], 2020, "client.pem ended on 2020-12-31T00:00:00Z"),
         (&[], 4096, "client.pem, which ends on 4096-12-31T00:00:00Z, has no URI "),
     ] {
-        // One endpoint for each attempt: there is no pause before the first at an endpoint.
+        // Use one endpoint per attempt, because the first attempt at an endpoint has no backoff.
         let client = client(&pki, folder.path(), uris, last_year, &[&node; 10]);
         let error = client.put_secret_value(PutSecretValue::new("prod/db", "hunter2".into())).await.unwrap_err();
         assert!(error.to_string().contains(fault), "{error}");

@@ -1,4 +1,4 @@
-//! The calls that the client repeats, the endpoints that it asks, and its error when nothing helps.
+//! Tests of retries, endpoint selection and the final error.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::server::{Link, Node, Say, dead};
 const UNAVAILABLE: Say = Say::Error(ErrorCode::ServiceUnavailable);
 const THROTTLED: Say = Say::Error(ErrorCode::Throttling);
 const UNKNOWN: Say = Say::Error(ErrorCode::OutcomeUnknown);
-/// Far longer than anything takes that answers.
+/// Much longer than any response takes.
 const SOON: Duration = Duration::from_secs(1);
 
 fn put() -> PutSecretValue {
@@ -107,7 +107,7 @@ async fn a_write_without_a_token_is_not_repeated_when_it_may_have_been_done() {
         let error = client.delete_secret("prod/db").await.unwrap_err();
         assert!(error.is_outcome_unknown(), "{error:?}");
         assert_eq!(error.code(), Some(ErrorCode::OutcomeUnknown));
-        // The two that were not done were repeated.
+        // The two attempts that were not applied were retried.
         assert_eq!((first.calls().len(), second.calls().len()), (2, 1));
     }
 }
@@ -152,7 +152,7 @@ async fn a_throttled_client_tries_again_and_then_says_so() {
     let client = pki.client(&[node.address]).deadline(Duration::from_millis(300)).connect().unwrap();
     let error = loop {
         match client.put_secret_value(put()).await.unwrap_err() {
-            // The deadline fell into an attempt.
+            // The deadline expired during an attempt.
             error if error.is_outcome_unknown() => {}
             error => break error,
         }
@@ -174,7 +174,7 @@ async fn a_refusal_after_a_doubt_does_not_hide_the_doubt() {
 async fn attempts_are_bounded() {
     let pki = Pki::new();
     let node = Node::start(&pki, std::iter::repeat_n(UNAVAILABLE, 100)).await;
-    // One endpoint for each attempt: there is no pause before the first at an endpoint.
+    // Use one endpoint per attempt, because the first attempt at an endpoint has no backoff.
     let endpoints: Vec<_> = [node.address, dead(), dead()].into_iter().cycle().take(10).collect();
     let client = pki.client(&endpoints).connect().unwrap();
     let error = client.put_secret_value(put()).await.unwrap_err();
@@ -223,7 +223,7 @@ async fn a_node_that_falls_silent_is_noticed_by_its_missing_pings() {
     let client = pki.client(&[link.address, second.address]).connect().unwrap();
     client.get_secret_value("prod/db").await.unwrap();
     link.cut();
-    // Within the deadline of a call: no timeout of TCP is so short.
+    // This succeeds within the call's deadline, which is shorter than any TCP timeout.
     client.put_secret_value(put()).await.unwrap();
     assert_eq!((first.calls().len(), second.calls().len()), (1, 1));
 }

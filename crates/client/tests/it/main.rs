@@ -1,4 +1,4 @@
-//! The client against real TLS servers on this machine.
+//! Integration tests of the client against local TLS servers.
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 mod cache;

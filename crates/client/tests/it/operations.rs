@@ -1,4 +1,4 @@
-//! The messages of each operation, both ways.
+//! Tests of request and response conversion for each operation.
 
 use std::time::{Duration, SystemTime};
 
@@ -82,7 +82,7 @@ async fn a_listing_goes_over_all_pages() {
     let three_pages = || ListSecrets::default().filter("name", ["a"]).filter("name", ["b"]).next_token("2");
     let mut secrets = client.list(three_pages());
     assert_eq!(secrets.next().await.unwrap().unwrap().name, "a");
-    // The next page is asked for when it is needed.
+    // The next page is fetched lazily.
     assert_eq!(node.calls().len(), 1);
     let names: Vec<_> = secrets.all().await.unwrap().into_iter().map(|secret| secret.name).collect();
     assert_eq!((names.as_slice(), node.calls().len()), (&["b", "a", "b", "a", "b"].map(str::to_owned)[..], 3));

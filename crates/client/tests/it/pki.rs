@@ -1,4 +1,4 @@
-//! The authority of the tests, with certificates for a node and for clients.
+//! A test CA that issues server and client certificates.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -10,7 +10,6 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, crypto};
 
-/// A CA, with an identity for nodes and one for clients.
 pub(crate) struct Pki {
     ca_pem: String,
     issuer: Issuer<'static, KeyPair>,
@@ -26,12 +25,12 @@ impl Pki {
         Self { ca_pem, issuer: Issuer::new(ca, key) }
     }
 
-    /// Certificate and key, PEM.
+    /// Returns a PEM-encoded certificate and key.
     fn identity(&self) -> (String, String) {
         self.identity_of(&["spiffe://corp/billing"], 4096)
     }
 
-    /// The same with these URIs, to the end of a year.
+    /// Returns a certificate and key with the given URIs. The certificate expires at the end of `last_year`.
     pub(crate) fn identity_of(&self, uris: &[&str], last_year: i32) -> (String, String) {
         let mut leaf = CertificateParams::new(Vec::<String>::new()).unwrap();
         leaf.subject_alt_names = vec![SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST))];
@@ -60,7 +59,7 @@ impl Pki {
         config
     }
 
-    /// A client that begins at the first of these endpoints.
+    /// Returns a builder for a client that tries the endpoints in order.
     pub(crate) fn client(&self, endpoints: &[SocketAddr]) -> client::Builder {
         let (certificate, key) = self.identity();
         Client::builder()

@@ -1,4 +1,4 @@
-//! The examples of the crate's page. They stand here too, so that they are compiled, and run where they need no node.
+//! The README's examples, duplicated here so that they are compiled, and run if they need no cluster.
 
 use std::error::Error;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use client::sessions::AssumeRoleRequest;
 use client::testing::TestCluster;
 use client::{Client, CreateSecret, ErrorCode, ListSecrets, WatchEvent, WatchSecrets};
 
-/// Lines without their indentation.
+/// Strips the indentation from each line.
 fn plain(text: &str) -> String {
     text.lines().map(str::trim).collect::<Vec<_>>().join("\n")
 }
@@ -70,7 +70,7 @@ async fn the_examples_run() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// The first call of the page. A run would need a cluster.
+/// The README's first example. It is only compiled, because running it needs a cluster.
 #[expect(dead_code, reason = "it is an example of the page")]
 async fn first_call() -> Result<String, Box<dyn Error>> {
     let client = Client::from_env()?;

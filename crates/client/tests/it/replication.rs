@@ -1,4 +1,4 @@
-//! The messages about the regions of a secret, both ways.
+//! Tests of replication requests and responses.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -21,8 +21,7 @@ async fn regions_go_out_and_come_back_as_they_are() {
     assert_eq!((replicated.arn.as_str(), replicated.applied_index), (ARN, 7));
     let [first, second] = &replicated.replication_status[..] else { panic!("{replicated:?}") };
     assert_eq!((first.region.as_str(), second.region.as_str()), ("eu-west-1", "us-west-2"));
-    // The server answers with its reading of the request: the secret, and whether another one of that name is to give
-    // way.
+    // The mock server echoes the secret ID and the force-overwrite flag.
     assert_eq!((first.status.as_str(), first.status_message.as_str()), ("InSync", "prod/db true"));
     assert_eq!(first.kms_key_id, "alias/aws/secretsmanager");
     assert_eq!(first.last_accessed_date, Some(UNIX_EPOCH + Duration::from_secs(1_727_136_000)));

@@ -1,4 +1,4 @@
-//! The messages about policies of secrets, both ways.
+//! Tests of resource policy requests and responses.
 
 use client::PutResourcePolicy;
 

@@ -1,4 +1,4 @@
-//! The messages about rotation, both ways.
+//! Tests of rotation requests and responses.
 
 use client::RotateSecret;
 

@@ -1,4 +1,4 @@
-//! A node that answers what a test tells it to, over real TLS.
+//! A scripted mock node that serves gRPC over real TLS.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -31,7 +31,7 @@ use crate::pki::Pki;
 pub(crate) const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-AbCdEf";
 pub(crate) const CREATED: Timestamp = Timestamp { seconds: 1_727_176_691, nanos: 830_000_000 };
 
-/// An address without a listener. The port stays taken, so that no other test listens there.
+/// Returns an address without a listener. The port stays bound, so that no other test can listen on it.
 pub(crate) fn dead() -> SocketAddr {
     static TAKEN: Mutex<Vec<TcpSocket>> = Mutex::new(Vec::new());
     let socket = TcpSocket::new_v4().unwrap();
@@ -41,7 +41,7 @@ pub(crate) fn dead() -> SocketAddr {
     address
 }
 
-/// A link to a node that can be cut without either end being told, as by a firewall or a stopped process.
+/// A proxy that can silently drop all traffic to a node, as a firewall or a suspended process would.
 pub(crate) struct Link {
     pub(crate) address: SocketAddr,
     cut: watch::Sender<bool>,
@@ -78,20 +78,20 @@ impl Link {
     }
 }
 
-/// The reaction of a node to its next call.
+/// A node's scripted reaction to a call.
 #[derive(Clone, Debug)]
 pub(crate) enum Say {
-    /// The node refuses.
+    /// Return a Conclave error.
     Error(ErrorCode),
-    /// The node answers with a status that has no details.
+    /// Return a gRPC status without details.
     Bare(Code),
-    /// The node never answers.
+    /// Never respond.
     Nothing,
-    /// The process dies.
+    /// Simulate a crash.
     Die,
 }
 
-/// A node that plays the given reactions in order, and answers well afterwards.
+/// A mock node that plays its scripted reactions in order, then responds normally.
 pub(crate) struct Node {
     pub(crate) address: SocketAddr,
     script: Script,
@@ -99,7 +99,7 @@ pub(crate) struct Node {
     _tasks: JoinSet<()>,
 }
 
-/// A watch that a node serves, until `tell` is dropped.
+/// The server side of a watch, which stays open until `tell` is dropped.
 pub(crate) struct Watching {
     pub(crate) request: pb::WatchSecretsRequest,
     pub(crate) tell: mpsc::UnboundedSender<Result<pb::WatchSecretsResponse, Status>>,
@@ -109,13 +109,13 @@ pub(crate) struct Watching {
 struct Script {
     left: Arc<Mutex<VecDeque<Say>>>,
     calls: Arc<Mutex<Vec<Call>>>,
-    /// The URIs of the certificates that connections were made with.
+    /// The URI in each connection's client certificate.
     callers: Arc<Mutex<Vec<String>>>,
     watches: mpsc::UnboundedSender<Watching>,
     alive: watch::Sender<bool>,
 }
 
-/// A call that a node has seen.
+/// A call that a node received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Call {
     pub(crate) region: Option<String>,
@@ -153,7 +153,7 @@ impl Node {
                 connections.spawn(async move {
                     let Ok(stream) = acceptor.accept(socket).await else { return };
                     let chain = stream.get_ref().1.peer_certificates().unwrap();
-                    // A node takes no certificate that names nobody.
+                    // Like a real node, reject a certificate without a URI.
                     let Some(caller) = uri(&chain[0]) else { return };
                     callers.lock().unwrap().push(caller);
                     let http = auto::Builder::new(TokioExecutor::new());
@@ -164,22 +164,21 @@ impl Node {
         Self { address, script, watches: tokio::sync::Mutex::new(watches), _tasks: tasks }
     }
 
-    /// Adds a reaction to the script.
+    /// Appends a reaction to the script.
     pub(crate) fn then(&self, say: Say) {
         self.script.left.lock().unwrap().push_back(say);
     }
 
-    /// The URIs of the certificates that connections were made with.
+    /// Returns the URI in each connection's client certificate.
     pub(crate) fn callers(&self) -> Vec<String> {
         self.script.callers.lock().unwrap().clone()
     }
 
-    /// The next watch that begins here.
+    /// Waits for the next watch on this node.
     pub(crate) async fn watched(&self) -> Watching {
         self.watches.lock().await.recv().await.unwrap()
     }
 
-    /// The calls that it has seen.
     pub(crate) fn calls(&self) -> Vec<Call> {
         self.script.calls.lock().unwrap().clone()
     }
@@ -464,7 +463,7 @@ impl Secrets for Script {
     ) -> Result<Response<pb::ListSecretsResponse>, Status> {
         self.next(&request, Call::default()).await?;
         let pb::ListSecretsRequest { filters, next_token, .. } = request.get_ref();
-        // Tokens that are numbers count the pages that are left.
+        // A numeric token is the number of remaining pages.
         let left = next_token.as_ref().and_then(|token| token.parse::<u32>().ok());
         Ok(Response::new(pb::ListSecretsResponse {
             secret_list: filters.iter().map(|filter| entry(&filter.values.join("+"))).collect(),

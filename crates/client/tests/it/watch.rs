@@ -1,4 +1,4 @@
-//! A watch over several nodes.
+//! Tests of watch failover.
 
 use client::{Client, Error, ErrorCode, WatchEvent, WatchPosition, WatchSecrets};
 use proto::secrets::v1 as pb;
@@ -52,7 +52,7 @@ async fn a_watch_goes_on_at_another_node_behind_its_last_message() {
     assert_eq!((watching.request.after_index, watching.request.include_values), (None, false));
     assert_eq!(*watch.position(), WatchPosition { index: 5, history: b"h".to_vec() });
 
-    // The node stops.
+    // The node shuts down.
     drop(watching);
     let (told, watching) = tokio::join!(version(&mut watch), async {
         let watching = second.watched().await;
@@ -62,7 +62,7 @@ async fn a_watch_goes_on_at_another_node_behind_its_last_message() {
     assert_eq!((told.as_str(), watching.request.after_index), ("v-2", Some(5)));
     assert_eq!(watching.request.history, b"h");
 
-    // Refused only after it has told something, as at the end of a session: the next stream decides.
+    // A rejection after the first message, such as an expired session, is not final. The next stream decides.
     watching.tell.send(Err(proto::to_wire_error(&ErrorCode::ExpiredToken.into(), "r"))).unwrap();
     let (told, _watching) = tokio::join!(version(&mut watch), async {
         let watching = first.watched().await;

@@ -1,8 +1,9 @@
-//! Metric filters applied to the audit trail.
+//! Applies metric filters to the audit trail.
 //!
-//! One loop counts the records of all accounts, so each account's filters get a step budget: an allowance for every
-//! record, and a reserve for occasional expensive ones. A flood of requests cannot blind filters that stay within the
-//! allowance. Every point that is lost, to the budget or to the series quota, is counted in `DroppedFilterPoints`.
+//! A single loop processes the audit records of all accounts, so each account's filters get a step budget: an allowance
+//! per record, and a reserve for occasional expensive records. A flood of requests cannot starve filters that stay
+//! within the allowance. Every data point dropped because of the budget or the series quota is counted in
+//! `DroppedFilterPoints`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -21,25 +22,25 @@ use crate::statistics::series_of;
 
 /// Steps that each record adds to its account's budget: about the cost of serving a request.
 const RECORD_STEPS: u64 = 1 << 16;
-/// Steps of an account's reserve, which is refilled for every [`REFILL_MS`] of the trail.
+/// Size of an account's reserve, which is refilled every [`REFILL_MS`] of audit record time.
 const RESERVE_STEPS: u64 = 1 << 29;
 const REFILL_MS: u64 = 10_000;
-/// Steps for each byte that filters add to a report, which has to be replicated before counting continues.
+/// Cost per byte that filters add to a report. The report must be replicated before counting continues.
 const REPORT_STEPS_PER_BYTE: usize = 256;
-/// Steps to build a point or one of its dimensions.
+/// Cost of building a data point or one of its dimensions.
 const POINT_STEPS: usize = 256;
-/// Steps to look a series up in the state.
+/// Cost of looking up a series in the state.
 const SERIES_STEPS: usize = 2_048;
 /// Bytes that one distinct value adds to a point in a report.
 const VALUE_BYTES: usize = 40;
-/// Bytes of a dimension value taken from a record.
+/// Maximum length of a dimension value taken from an audit record.
 const DIMENSION_BYTES: usize = 255;
-/// The last series of an account's quota are for filters without dimensions. Requests choose the values of dimensions,
-/// so a filter with dimensions can otherwise exhaust the quota for all others.
+/// Number of series in an account's quota that are reserved for filters without dimensions. Requests control dimension
+/// values, so a filter with dimensions could otherwise exhaust the quota for all other filters.
 const SERIES_WITHOUT_DIMENSIONS: usize = 100;
 
-/// The remaining steps of each account's filters. Keep it across consecutive reports, or a filter that fills reports
-/// gets a new reserve with each.
+/// The remaining step budget of each account's filters. Reuse it across consecutive reports. Otherwise a filter that
+/// fills reports gets a fresh reserve with each one.
 #[derive(Debug, Default)]
 pub struct FilterBudgets(HashMap<AccountId, Reserve>);
 
@@ -54,7 +55,7 @@ struct Reserve {
 pub(super) struct Filtered {
     /// Points by metric and unit.
     pub(super) points: BTreeMap<(Metric, Arc<str>), Point>,
-    /// Lost points by the value of their `Reason` dimension.
+    /// Dropped point counts by `Reason` dimension.
     pub(super) dropped: BTreeMap<&'static str, u64>,
 }
 
@@ -91,7 +92,7 @@ impl<'a> Filters<'a> {
         self.parsed.entry(home.clone()).or_insert_with(parse).clone()
     }
 
-    /// Applies `filters` to a record of the minute `at`, and returns the bytes by which the report grows.
+    /// Applies `filters` to an audit record in the minute `at`. Returns the number of bytes by which the report grows.
     pub(super) fn apply(
         &mut self,
         filters: &[Filter],
@@ -168,7 +169,8 @@ impl<'a> Filters<'a> {
 }
 
 impl FilterBudgets {
-    /// Refills by record time and not by the clock, so that a backlog gets its original budget.
+    /// Returns the account's reserve. Refills follow record time, not the wall clock, so a backlog gets the budget it
+    /// would have had originally.
     fn reserve(&mut self, account: AccountId, time: Timestamp) -> &mut Reserve {
         let interval = time.as_millis() / REFILL_MS;
         let full = || Reserve { interval, steps: RESERVE_STEPS };

@@ -1,6 +1,6 @@
-//! Sums over records of the audit trail: the built-in metrics, those of metric filters, and the calls that are charged.
+//! Aggregates audit records into built-in metrics, metric filter data points and billable call counts.
 //!
-//! Every request passes here once, on the node that answered it and behind its answer.
+//! Each request is counted once, on the node that served it, after the response is sent.
 
 mod filters;
 
@@ -15,15 +15,15 @@ pub use self::filters::FilterBudgets;
 use self::filters::{Filter, Filtered, Filters};
 use crate::api_names::NO_UNIT;
 
-/// The namespace of the metrics that Conclave has beside those of AWS.
+/// The namespace of Conclave's own metrics, which AWS does not have.
 pub(crate) const SECURITY: &str = "Conclave/Security";
-/// Bytes of a report from which on it takes no more records. One record adds 300 KiB at the very most.
+/// Size at which a report stops accepting records. A single record adds at most 300 KiB.
 const REPORT_BYTES: usize = 384 << 10;
-/// Bytes of an entry of a report beside its texts.
+/// Size of a report entry, excluding its strings.
 const ENTRY_BYTES: usize = 160;
 const MINUTE_MS: u64 = 60_000;
 
-/// Services by their names in actions and in metrics.
+/// Maps the service prefix of an action to the service's name in metrics.
 pub(crate) const SERVICES: [(&str, &str); 8] = [
     ("secretsmanager", "Secrets Manager"),
     ("kms", "KMS"),
@@ -34,7 +34,7 @@ pub(crate) const SERVICES: [(&str, &str); 8] = [
     ("sns", "SNS"),
     ("logs", "Logs"),
 ];
-/// Errors of a caller that has not proved who it is.
+/// Error codes that indicate failed authentication.
 const UNPROVED: [ErrorCode; 6] = [
     ErrorCode::UnrecognizedClient,
     ErrorCode::InvalidSignature,
@@ -43,11 +43,11 @@ const UNPROVED: [ErrorCode; 6] = [
     ErrorCode::ExpiredToken,
     ErrorCode::InvalidIdentityToken,
 ];
-/// Errors of calls that are not charged for.
+/// Error codes of calls that are not billed.
 const FREE: [ErrorCode; 4] =
     [ErrorCode::Throttling, ErrorCode::ServiceUnavailable, ErrorCode::InternalService, ErrorCode::KeyUnavailable];
 
-/// The sums over some records of one node.
+/// Aggregates over a range of one node's audit records.
 #[derive(Debug)]
 pub struct Tally<'a> {
     state: &'a State,
@@ -57,15 +57,15 @@ pub struct Tally<'a> {
     bytes: usize,
 }
 
-/// The sums of one minute in one region of an account.
+/// Aggregates for one minute in one region of an account.
 #[derive(Debug)]
 struct Minute {
     home: Namespace,
     at: Timestamp,
     filters: Arc<[Filter]>,
-    /// Calls by action.
+    /// Call counts by action.
     calls: HashMap<String, u64>,
-    /// Events of [`SECURITY`] by metric and service.
+    /// [`SECURITY`] event counts by metric and service.
     events: BTreeMap<(&'static str, &'static str), u64>,
     filtered: Filtered,
     charged: u64,
@@ -74,18 +74,18 @@ struct Minute {
 }
 
 impl<'a> Tally<'a> {
-    /// Creates empty sums. `state` supplies the filters and the tags of secrets. `regions` are the regions that the
-    /// cluster serves, the default one first.
+    /// Creates an empty tally. `state` supplies the metric filters and secret tags. `regions` lists the regions that
+    /// the cluster serves, default region first.
     pub fn new(state: &'a State, regions: &'a [Region], budgets: &'a mut FilterBudgets) -> Self {
         Self { state, regions, minutes: HashMap::new(), filters: Filters::new(state, budgets), bytes: 0 }
     }
 
-    /// Returns whether the report is as large as one should be.
+    /// Returns whether the report has reached its size limit.
     pub const fn is_full(&self) -> bool {
         self.bytes >= REPORT_BYTES
     }
 
-    /// Returns the number of points that metric filters have lost, by account and reason.
+    /// Returns the number of data points that metric filters have dropped, by account and reason.
     pub fn dropped_points(&self) -> BTreeMap<(AccountId, &'static str), u64> {
         let mut sums = BTreeMap::new();
         for minute in self.minutes.values().flatten() {
@@ -96,10 +96,10 @@ impl<'a> Tally<'a> {
         sums
     }
 
-    /// Adds a record.
+    /// Adds an audit record.
     ///
-    /// The sender of a rejected request chooses its region freely, so only served regions become keys. A request for
-    /// any other region counts towards the security events of the default region, and nothing else.
+    /// A rejected request can name any region, so only served regions become keys. A request for any other region
+    /// counts only towards the default region's security events.
     pub fn add(&mut self, located: &Located) {
         let (record, state) = (&located.record, self.state);
         let served = self.regions.iter().find(|region| region.as_str() == record.region);
@@ -133,7 +133,7 @@ impl<'a> Tally<'a> {
         self.bytes += bytes;
     }
 
-    /// The report of the records of a node behind `after`, the last of which is `through`.
+    /// Builds the report for the audit records of `node` in the range `(after, through]`.
     pub fn into_report(self, node: NodeId, after: u64, through: u64) -> CountRecords {
         let mut minutes: Vec<Minute> = self.minutes.into_values().flatten().collect();
         minutes.sort_by(|one, other| (&one.home, one.at).cmp(&(&other.home, other.at)));
@@ -143,7 +143,7 @@ impl<'a> Tally<'a> {
     }
 }
 
-/// The methods that add something return the bytes by which the report grows.
+/// The methods that add data return the number of bytes by which the report grows.
 impl Minute {
     fn new(filters: Arc<[Filter]>, home: Namespace, at: Timestamp) -> Self {
         Self {
@@ -184,7 +184,7 @@ impl Minute {
         let role = record.actor.session.as_ref().and_then(|session| session.issuer.as_ref()).map(|role| &role.arn);
         let principal = role.or(record.actor.arn.as_ref());
         let mut bytes = principal.map_or(0, |arn| count(&mut self.by_principal, arn, record.count));
-        // The caller pays, and learns nothing of the tags of another account.
+        // The caller is billed, and must not learn another account's tags.
         let own = record.resources.first().filter(|object| object.account == record.account);
         let secret = own.and_then(|object| state.secret_by_arn(&SecretArn::from_stored(&object.arn)));
         for tag in secret.into_iter().flat_map(|secret| secret.tags.iter().flatten()) {
@@ -229,8 +229,8 @@ impl Minute {
     }
 }
 
-/// Returns whether a call costs something: it is one of Secrets Manager by a proved caller, and the cluster has neither
-/// throttled nor failed it.
+/// Returns whether a call is billable: an authenticated Secrets Manager call that was not throttled and did not fail
+/// because of the cluster.
 fn is_charged(record: &Record) -> bool {
     let is_free = |code: &str| FREE.iter().any(|free| free.aws_name() == code);
     record.action.starts_with("secretsmanager:")

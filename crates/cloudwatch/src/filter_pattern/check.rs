@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{Condition, Form, Pattern, Selector, Test};
 
-/// Fields of audit records, and the values of those that have a fixed set.
+/// Audit record fields, with the possible values of those that have a fixed set.
 const RECORD_FIELDS: [(&str, &[&str]); 33] = [
     ("additionalEventData", &[]),
     ("additionalEventData.MFAUsed", &["Yes", "No"]),
@@ -46,10 +46,10 @@ const RECORD_FIELDS: [(&str, &[&str]); 33] = [
 ];
 
 impl Pattern {
-    /// Checks the capitalization of the audit record fields and values that the pattern names.
+    /// Checks the capitalization of the audit record fields and values in the pattern.
     ///
     /// # Errors
-    /// A sentence with the correct spelling.
+    /// Returns a message with the correct spelling.
     pub fn check_against_records(&self) -> Result<(), String> {
         match &self.0 {
             Form::Json(condition) => condition.check_against_records(),
@@ -76,10 +76,10 @@ impl Pattern {
 }
 
 impl Selector {
-    /// Checks the capitalization of an audit record field, and that the list of resources is indexed.
+    /// Checks the capitalization of an audit record field, and that the `resources` list is indexed.
     ///
     /// # Errors
-    /// A sentence with the correct spelling.
+    /// Returns a message with the correct spelling.
     pub fn check_against_records(&self) -> Result<(), String> {
         if let [list, entry, ..] = &self.0[..]
             && list == "resources"
@@ -116,7 +116,7 @@ impl Condition {
         }
     }
 
-    /// Returns a field whose tests rule this condition out, given the tests that have to pass anyway.
+    /// Returns a field whose tests make this condition unsatisfiable, given that all tests in `required` must pass.
     fn contradiction<'a>(&'a self, required: &[(&'a Selector, &'a Test)]) -> Option<&'a Selector> {
         match self {
             Self::All(parts) => {
@@ -127,7 +127,7 @@ impl Condition {
             Self::Any(parts) => {
                 parts.iter().map(|part| part.contradiction(required)).collect::<Option<Vec<_>>>()?.pop()
             }
-            // A wildcard selects several values, and each test can be passed by a different one.
+            // A wildcard selects several values, and a different one may pass each test.
             Self::Of(selector, _) if selector.0.iter().any(|component| component == "*") => None,
             Self::Of(selector, test) => {
                 required.iter().any(|(other, known)| *other == selector && test.excludes(known)).then_some(selector)
@@ -153,7 +153,7 @@ fn first_contradiction<'a>(parts: &'a [Condition], required: &[(&'a Selector, &'
 }
 
 impl Test {
-    /// Returns true if no field can pass both tests. For some pairs, only one of the two orders detects that.
+    /// Returns true if no value can pass both tests. Some pairs are detected in only one argument order.
     fn excludes(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::NotExists, _) => *other != Self::NotExists,
@@ -173,7 +173,8 @@ impl Test {
             }
             (Self::Like(one, true), Self::Like(two, false)) => one == two,
             (Self::Compared(one, first), Self::Compared(two, second)) => {
-                // The results of both comparisons for each part of the number line: 0 is less, 1 equal, 2 greater.
+                // The outcomes of the two comparisons on each interval of the number line: 0 is less, 1 equal, 2
+                // greater.
                 let results: &[(usize, usize)] = match one.partial_cmp(two) {
                     Some(Ordering::Less) => &[(0, 0), (1, 0), (2, 0), (2, 1), (2, 2)],
                     Some(Ordering::Greater) => &[(0, 0), (0, 1), (0, 2), (1, 2), (2, 2)],

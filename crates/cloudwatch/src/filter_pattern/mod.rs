@@ -1,7 +1,8 @@
-//! Filter patterns of CloudWatch Logs: `{ $.eventName = "Get*" && $.errorCode NOT EXISTS }`, or words.
+//! CloudWatch Logs filter patterns: JSON patterns such as `{ $.eventName = "Get*" && $.errorCode NOT EXISTS }`, and
+//! plain terms.
 //!
-//! Source: the CloudWatch Logs user guide, "Filter pattern syntax". Regular expressions and patterns for fields between
-//! spaces are refused: records of the audit trail are JSON.
+//! Source: the CloudWatch Logs user guide, "Filter pattern syntax". Regular expressions and space-delimited patterns
+//! are rejected, since audit records are JSON.
 
 mod check;
 mod parse;
@@ -16,18 +17,18 @@ use types::Steps;
 
 use crate::budget::{OverBudget, charge, charge_json, try_all, try_any};
 
-/// Steps to follow one component of a selector.
+/// Cost of following one component of a selector.
 const VISIT_STEPS: usize = 32;
-/// Steps of a test or a copy, in addition to those for the bytes that it reads.
+/// Base cost of a test or a copy, excluding the cost per byte.
 const TEST_STEPS: usize = 64;
 
-/// A filter pattern.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pattern(Form);
 
 #[derive(Clone, Debug, PartialEq)]
 enum Form {
-    /// A text must have all of the first words, none of the second, and one of the third unless there is none.
+    /// Matches text that contains every term in `all`, no term in `none`, and at least one term in `any` unless `any`
+    /// is empty.
     Words {
         all: Vec<String>,
         none: Vec<String>,
@@ -45,20 +46,22 @@ enum Condition {
 
 #[derive(Clone, Debug, PartialEq)]
 enum Test {
-    /// A text in which `*` stands for any characters, and whether the member must be like it.
+    /// A pattern in which `*` matches any characters, and whether the field must match it (`=`) or must not (`!=`).
     Like(String, bool),
-    /// A number, and the results of the comparison that are wanted: less, equal, greater.
+    /// A number, and which orderings pass: less, equal, greater.
     Compared(f64, [bool; 3]),
     Is(Value),
     NotExists,
 }
 
-/// The place of a member in JSON: `$.resources[0].ARN`. `*` stands for every member or entry.
+/// A path to a JSON field, such as `$.resources[0].ARN`. `*` selects every field or array element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selector(Vec<String>);
 
-/// A text that patterns are tried on. A record becomes JSON only if a pattern asks for more than its commonest members,
-/// since that takes ten times as long as all else that is done with it.
+/// The input that patterns are matched against.
+///
+/// An audit record is converted to JSON only if a pattern needs more than its most common fields, because the
+/// conversion costs ten times as much as all other processing of the record.
 #[derive(Debug)]
 pub struct Text<'a> {
     record: Option<&'a Located>,
@@ -67,25 +70,19 @@ pub struct Text<'a> {
 }
 
 impl<'a> Text<'a> {
-    /// A record of the audit trail.
     pub const fn of_record(record: &'a Located) -> Self {
         Self { record: Some(record), text: OnceCell::new(), json: OnceCell::new() }
     }
 
-    /// Any text.
     pub fn new(text: &'a str) -> Self {
         Self { record: None, text: OnceCell::from(Cow::Borrowed(text)), json: OnceCell::new() }
     }
 
-    /// The text itself.
     pub fn as_str(&self) -> &str {
         self.text.get_or_init(|| self.record.map(cloudtrail).unwrap_or_default().into())
     }
 
-    /// Returns the fields that a selector selects.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
+    /// Returns the fields that `selector` matches.
     pub fn select(&self, selector: &Selector, steps: &Steps) -> Result<Vec<Cow<'_, Value>>, OverBudget> {
         let mut found = Vec::new();
         self.any_field(selector, steps, &mut |field| {
@@ -110,14 +107,15 @@ impl<'a> Text<'a> {
     }
 
     fn json(&self, steps: &Steps) -> Result<Option<&Value>, OverBudget> {
-        // Converting a record costs the same for every pattern, and the size of records is limited.
+        // Audit records are not charged: their size is bounded, and the conversion costs the same for every pattern.
         if self.record.is_none() && self.json.get().is_none() {
             charge_json(steps, self.as_str())?;
         }
         Ok(self.json.get_or_init(|| serde_json::from_str(self.as_str()).ok()).as_ref())
     }
 
-    /// A member that a record has at hand. The inner `None` is one that this record lacks.
+    /// Reads a common field of an audit record without converting it to JSON. Returns `None` if the selector needs the
+    /// JSON, and `Some(None)` if this record lacks the field.
     fn common_member(&self, selector: &Selector) -> Option<Option<String>> {
         let (record, [name]) = (&self.record?.record, &selector.0[..]) else { return None };
         let failure = record.failure.as_ref();
@@ -154,10 +152,6 @@ fn walk<'v>(
 }
 
 impl Pattern {
-    /// Returns whether a text matches the pattern.
-    ///
-    /// # Errors
-    /// [`OverBudget`].
     pub fn matches(&self, text: &Text<'_>, steps: &Steps) -> Result<bool, OverBudget> {
         match &self.0 {
             Form::Json(condition) => {

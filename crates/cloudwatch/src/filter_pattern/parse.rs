@@ -1,12 +1,12 @@
-//! The grammar of filter patterns.
+//! Parser for filter patterns.
 
 use serde_json::Value;
 
 use super::{Condition, Form, Pattern, Selector, Test};
 
-/// Levels of parentheses.
+/// Maximum nesting depth of parentheses.
 const DEPTH: usize = 32;
-/// The signs of comparisons, the longer ones first, with the results that each wants: less, equal, greater.
+/// Comparison operators, longest first, with the orderings that each accepts: less, equal, greater.
 const SIGNS: [(&str, [bool; 3]); 6] = [
     ("!=", [true, false, true]),
     ("<=", [true, true, false]),
@@ -17,7 +17,7 @@ const SIGNS: [(&str, [bool; 3]); 6] = [
 ];
 
 const TYPOGRAPHIC_QUOTES: [char; 11] = ['‘', '’', '‚', '“', '”', '„', '«', '»', '´', '＂', '`'];
-/// Characters that get into a pattern by copying it from a web page.
+/// Invisible characters that end up in a pattern copied from a web page.
 const INVISIBLE: [char; 6] = ['\u{ad}', '\u{200b}', '\u{200c}', '\u{200d}', '\u{2060}', '\u{feff}'];
 
 const USE_DOUBLE_QUOTES: &str = "Enclose strings in straight double quotes (\"), not in single or typographic ones.";
@@ -30,7 +30,7 @@ impl Pattern {
     /// Parses a new pattern, rejecting one that cannot match what it appears to. The empty pattern matches everything.
     ///
     /// # Errors
-    /// The cause, in full sentences.
+    /// Returns a user-facing message with the cause.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut parser = Parser::new(text);
         match (parser.pattern(), parser.mistake) {
@@ -63,7 +63,7 @@ impl Selector {
     }
 }
 
-/// Explains why parsing `text` stopped in front of `rest`.
+/// Explains why parsing `text` stopped at `rest`.
 fn advice(text: &str, rest: &str) -> &'static str {
     let rest = rest.trim_start();
     let word = rest.split(|letter: char| !letter.is_ascii_alphabetic()).next().unwrap_or_default();
@@ -82,7 +82,7 @@ fn advice(text: &str, rest: &str) -> &'static str {
     }
 }
 
-/// Finds characters that become a part of an unquoted value or term against the author's intent.
+/// Detects characters that were probably not meant to be part of an unquoted value or term.
 fn stray_characters(word: &str) -> Option<&'static str> {
     match () {
         () if word.contains('\'') || word.contains(TYPOGRAPHIC_QUOTES) => Some(USE_DOUBLE_QUOTES),
@@ -117,7 +117,8 @@ fn mistake_in_term(term: &str, is_quoted: bool) -> Option<&'static str> {
 
 struct Parser<'a> {
     rest: &'a str,
-    /// The first likely mistake: the text from there on, and advice. Parsing continues, for stored patterns.
+    /// The first likely mistake: the remaining input at that point, and a hint. Parsing continues, because stored
+    /// patterns may contain mistakes.
     mistake: Option<(&'a str, &'static str)>,
 }
 
@@ -240,7 +241,7 @@ impl<'a> Parser<'a> {
         test
     }
 
-    /// A text in quotes, or a word of such letters.
+    /// Parses a quoted string, or an unquoted word whose characters satisfy `is_of_word`.
     fn text(&mut self, is_of_word: fn(char) -> bool) -> Option<String> {
         let at = self.rest;
         if !self.take("\"") {

@@ -1,4 +1,4 @@
-//! New certificates for a dev cluster that is resumed after most of a year.
+//! Renews expiring certificates when a dev cluster is resumed.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -11,13 +11,10 @@ use types::{AccountId, NodeId};
 
 use super::layout::Layout;
 
-/// Time before its end from which a certificate is replaced.
+/// How long before expiry a certificate is renewed.
 const RENEWED_BEFORE_ITS_END: Duration = Duration::from_hours(30 * 24);
 
-/// Replaces the certificates of root and of the nodes that have ended at `now` or will soon.
-///
-/// # Errors
-/// A file that cannot be read or replaced.
+/// Renews the root and node certificates that have expired or will expire soon.
 pub(super) fn renew(
     layout: &Layout,
     account: AccountId,
@@ -47,8 +44,8 @@ fn ends_soon(certificate: &Path, now: SystemTime) -> anyhow::Result<bool> {
     Ok(validities.first().is_none_or(|valid| *valid.end() < now + RENEWED_BEFORE_ITS_END))
 }
 
-/// Issues certificates in the directory `made` and moves them from `from` to `to`. Keys go first: after a crash in
-/// between, the old certificate is still there and is renewed at the next start.
+/// Issues certificates in the directory `made` and moves them from `from` to `to`. Keys move first, so that after a
+/// crash the old certificate is still in place and triggers renewal on the next start.
 fn replace(
     issue: impl FnOnce() -> anyhow::Result<()>,
     made: &PathBuf,

@@ -1,4 +1,4 @@
-//! The cluster that `dev` runs: made or resumed, started, watched, stopped.
+//! The lifecycle of a dev cluster: create or resume, start, monitor and stop.
 
 use std::collections::BTreeMap;
 use std::process::Child;
@@ -17,18 +17,18 @@ use super::options::{DevOptions, Ports, Remembered};
 use super::ports::PortReservations;
 use super::{certificates, env, node};
 
-/// The node that starts the cluster.
+/// The node that bootstraps the cluster.
 const FIRST: NodeId = NodeId(1);
-/// Time from the start of the processes until every node answers a linearizable request.
+/// The timeout for each startup phase, the last of which ends when every node serves a linearizable request.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
-/// Pause between two attempts while the cluster gets ready.
+/// The retry interval while waiting for the cluster to become ready.
 const READY_PAUSE: Duration = Duration::from_millis(50);
-/// Time for a node to end after SIGTERM, longer than it lets requests finish.
+/// How long a node may take to exit after SIGTERM. Longer than its request drain period.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// Pause between two looks for dead children.
+/// How often to check for exited nodes.
 const WATCH_PAUSE: Duration = Duration::from_millis(200);
 
-/// A dev cluster and the processes of it that this process started.
+/// A dev cluster and the node processes that this process has started.
 pub(crate) struct DevCluster {
     layout: Layout,
     remembered: Remembered,
@@ -38,7 +38,7 @@ pub(crate) struct DevCluster {
 }
 
 impl DevCluster {
-    /// Makes the cluster's files, or reads those of an earlier run.
+    /// Creates the cluster's files, or loads those of an earlier run.
     pub(crate) async fn open(layout: Layout, options: DevOptions) -> anyhow::Result<Self> {
         let mut remembered = Remembered::read(&layout)?;
         if remembered.as_ref().is_some_and(|remembered| remembered.unfinished) {
@@ -68,7 +68,7 @@ impl DevCluster {
         self.remembered.ports.len()
     }
 
-    /// Starts every node that is not alive, waits until all of them serve, and writes `env`.
+    /// Starts every node that is not running, waits until all are ready, and writes `env`.
     pub(crate) async fn start(&mut self) -> anyhow::Result<()> {
         self.start_processes().await?;
         self.first_node_leads().await?;
@@ -107,7 +107,7 @@ impl DevCluster {
                 Some(at) => nodes[at] = entry,
                 None => nodes.push(entry),
             }
-            // The file is written at once, so that the process can be found and stopped whatever happens next.
+            // Record the PID immediately, so that the process can be found and stopped if a later step fails.
             self.layout.write_nodes(&nodes)?;
             self.children.push((id, child));
         }
@@ -120,8 +120,8 @@ impl DevCluster {
         Ok(())
     }
 
-    /// Waits until the first node of a new cluster has started it, after which it removes its bootstrap file. Nobody is
-    /// known to the node before that, and a client that was refused waits longer each time.
+    /// Waits until the first node has bootstrapped a new cluster and removed its bootstrap file. Until then it rejects
+    /// every caller, and each rejection increases the client's backoff.
     async fn first_node_leads(&self) -> anyhow::Result<()> {
         let (deadline, bootstrap) = (Instant::now() + READY_TIMEOUT, self.layout.bootstrap(FIRST));
         while bootstrap.exists() {
@@ -131,7 +131,7 @@ impl DevCluster {
         Ok(())
     }
 
-    /// Adds every node but the first to the cluster; those that are members already stay as they are.
+    /// Adds the remaining nodes to the cluster. Existing members are unaffected.
     async fn join_nodes(&self) -> anyhow::Result<()> {
         let client = self.client(self.remembered.ports.iter().copied())?;
         let deadline = Instant::now() + READY_TIMEOUT;
@@ -145,7 +145,7 @@ impl DevCluster {
         Ok(())
     }
 
-    /// A node serves once it answers a linearizable request of the root principal.
+    /// Waits until every node serves a linearizable request from the root principal.
     async fn every_node_serves(&self) -> anyhow::Result<()> {
         let deadline = Instant::now() + READY_TIMEOUT;
         for (id, ports) in self.remembered.nodes() {
@@ -162,7 +162,7 @@ impl DevCluster {
         let operator = self.layout.operator();
         let client = Client::builder()
             .endpoints(ports.into_iter().map(|ports| ports.client_addr().to_string()))
-            // The others are in no cluster at first.
+            // Initially, only the first node is a cluster member.
             .in_order()
             .ca_pem(read_text(&operator.client_ca())?)
             .identity_pem(read_text(&operator.root_certificate())?, read_text(&operator.root_key())?)
@@ -170,9 +170,9 @@ impl DevCluster {
         Ok(client)
     }
 
-    /// Says which nodes have died, also those that `restart-node` or an earlier `dev` started; it does not end.
+    /// Reports nodes that exit, including those started by `restart-node` or an earlier `dev`. Never returns.
     pub(crate) async fn watch(&mut self) {
-        // The last process that was seen of each node, and whether it lived.
+        // For each node, the last observed PID and whether it was running.
         let mut seen = BTreeMap::new();
         loop {
             self.children.retain_mut(|(id, child)| match child.try_wait() {
@@ -183,7 +183,7 @@ impl DevCluster {
                 }
                 Ok(None) | Err(_) => true,
             });
-            // A file that cannot be read now is read again in a moment.
+            // A failed read is retried on the next poll.
             for entry in self.layout.read_nodes().unwrap_or_default() {
                 let lives = node::is_alive(&self.layout, &entry);
                 let is_child = |pid| self.children.iter().any(|(_, child)| child.id() == pid);
@@ -191,7 +191,7 @@ impl DevCluster {
                 if lived && (pid != entry.pid || !lives) && !is_child(pid) {
                     say_ended(&self.layout, entry.id, "");
                 }
-                // The node was started and died between two looks.
+                // The node started and exited between two polls.
                 if pid != entry.pid && !lives && !is_child(entry.pid) {
                     say_ended(&self.layout, entry.id, "");
                 }
@@ -200,7 +200,7 @@ impl DevCluster {
         }
     }
 
-    /// Stops all nodes, also those that `restart-node` started.
+    /// Stops all nodes, including those started by `restart-node`.
     pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
         let _lock = self.layout.lock_nodes()?;
         let nodes = self.layout.read_nodes()?;
@@ -238,8 +238,8 @@ fn say_ended(layout: &Layout, id: u64, how: &str) {
     report(&format!("node {id} has ended{how}; `conclave dev --data-dir {dir} restart-node {id}` starts it again"));
 }
 
-/// Removes a cluster that was never ready, so that another attempt is free to choose its ports anew. Its processes may
-/// have outlived the `dev` that started them.
+/// Removes a cluster that never became ready, so that the next attempt can choose new ports. Also kills its processes,
+/// which may have outlived the `dev` that started them.
 async fn discard(layout: &Layout) -> anyhow::Result<()> {
     let _lock = layout.lock_nodes()?;
     for entry in layout.read_nodes()? {
@@ -252,7 +252,7 @@ async fn discard(layout: &Layout) -> anyhow::Result<()> {
             std::fs::remove_dir_all(&made).with_context(|| format!("cannot remove {}", made.display()))?;
         }
     }
-    // Last what says that the others may be removed.
+    // Remove the options file last, because it marks the other files as safe to delete.
     for made in
         [layout.env_file(), layout.roots_file(), layout.nodes_file(), layout.credentials_file(), layout.options_file()]
     {
@@ -263,8 +263,8 @@ async fn discard(layout: &Layout) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The steps of an operator, for all nodes at once. It all happens in a directory of its own, which then takes its
-/// place; a run that was cut off in the middle is begun anew.
+/// Runs the equivalent of `operator init` and `issue-node` for all nodes. The files are created in a staging directory
+/// and then moved into place. An interrupted run starts over.
 fn make(
     layout: &Layout,
     options: DevOptions,
@@ -292,7 +292,7 @@ fn make(
         let options = node_options(layout, id, ports);
         operator::issue_node(&made_operator, &made_nodes.join(id.to_string()), &options)?;
     }
-    // The file is written before the others take their places. It says that they are ours, and not finished.
+    // Written before the files move into place, to mark them as belonging to an unfinished dev cluster.
     remembered.write(layout)?;
     env::remember(layout, &made.credentials)?;
     std::fs::rename(&made_nodes, &nodes)?;
@@ -321,6 +321,6 @@ fn node_options(layout: &Layout, id: NodeId, ports: Ports) -> NodeOptions {
 
 fn report(line: &str) {
     use std::io::Write;
-    // A closed stderr changes nothing about the nodes.
+    // A closed stderr must not affect the nodes.
     let _closed = writeln!(std::io::stderr().lock(), "{line}");
 }

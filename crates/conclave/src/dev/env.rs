@@ -1,4 +1,4 @@
-//! The `env` file: what a shell sources so that every AWS SDK and the `conclave` command find the cluster.
+//! The `env` file, which a shell sources to point the AWS SDKs and the `conclave` command at the dev cluster.
 
 use anyhow::Context;
 use cli::operator::Credentials;
@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 use super::layout::Layout;
 use super::options::Remembered;
 
-/// The files in which distributions keep the system's roots.
+/// Where Linux distributions keep the system's root certificates.
 const SYSTEM_ROOTS: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -18,7 +18,7 @@ const SYSTEM_ROOTS: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// Writes `env` and the roots file.
+/// Writes `env` and the root certificate bundle.
 pub(crate) fn write(layout: &Layout, remembered: &Remembered, credentials: &Credentials) -> anyhow::Result<()> {
     let operator = layout.operator();
     let client_ca = files::read_text(&operator.client_ca())?;
@@ -46,15 +46,12 @@ pub(crate) fn write(layout: &Layout, remembered: &Remembered, credentials: &Cred
     files::replace(&layout.env_file(), Access::Private, text.as_bytes())
 }
 
-/// Remembers the root access key.
+/// Saves the root access key.
 pub(crate) fn remember(layout: &Layout, credentials: &Credentials) -> anyhow::Result<()> {
     files::replace(&layout.credentials_file(), Access::Private, key_lines(credentials).as_bytes())
 }
 
-/// The root access key of an earlier run; a cluster made by an older version has it in its `env` file only.
-///
-/// # Errors
-/// When neither file has it.
+/// Loads the root access key of an earlier run. Clusters created by older versions have it only in `env`.
 pub(crate) fn remembered(layout: &Layout) -> anyhow::Result<Credentials> {
     let files = [layout.credentials_file(), layout.env_file()];
     let found = files.iter().find_map(|path| read_key(&Zeroizing::new(std::fs::read_to_string(path).ok()?)));

@@ -1,4 +1,4 @@
-//! The directory of a dev cluster.
+//! The directory layout of a dev cluster.
 
 use std::fs::{File, OpenOptions};
 use std::net::SocketAddr;
@@ -12,40 +12,40 @@ use serde::{Deserialize, Serialize};
 use types::NodeId;
 use types::report::Usage;
 
-/// One node as `nodes.json` shows it.
+/// A node's entry in `nodes.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeEntry {
     pub(crate) id: u64,
-    /// Of the last start; whether it lives, the process tells.
+    /// The PID of the most recent start. The process may have exited since.
     pub(crate) pid: u32,
     pub(crate) client_addr: String,
     pub(crate) peer_addr: String,
-    /// Absent for a node that a release without a console has started.
+    /// `None` if the node was started by a release without a console.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) console_addr: Option<SocketAddr>,
     pub(crate) data_dir: PathBuf,
     pub(crate) log: PathBuf,
 }
 
-/// The paths of a dev cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     dir: PathBuf,
 }
 
-/// A lock that ends with the process that holds it.
+/// A file lock that is released on drop or when the process exits.
 #[derive(Debug)]
 pub(crate) struct Lock(#[expect(dead_code, reason = "closing the file releases the lock")] File);
 
 impl Layout {
-    /// The directory, made if missing.
+    /// Opens the directory, creating it if necessary.
     pub(crate) fn open(dir: &Path) -> anyhow::Result<Self> {
         files::private_dir(dir)?;
         let dir = std::fs::canonicalize(dir).with_context(|| format!("cannot use {}", dir.display()))?;
         Ok(Self { dir })
     }
 
-    /// Refuses a directory where something else has the name of a file of ours, such as `env` in a Python project.
+    /// Rejects a directory in which an unrelated file has one of the dev cluster's names, such as `env` in a Python
+    /// project.
     pub(crate) fn must_be_free(&self) -> anyhow::Result<()> {
         if self.options_file().exists() {
             return Ok(());
@@ -67,7 +67,7 @@ impl Layout {
         }
     }
 
-    /// The directory of a cluster that has been started before.
+    /// Opens the directory of a cluster that has been started before.
     pub(crate) fn existing(dir: &Path) -> anyhow::Result<Self> {
         if !dir.join("nodes.json").exists() {
             return Err(Usage(format!("{}: there is no dev cluster here", dir.display())).into());
@@ -91,7 +91,7 @@ impl Layout {
         self.nodes().join(id.to_string())
     }
 
-    /// The folder in which a new cluster is made before it takes its place.
+    /// Returns the staging directory, in which files are created before they move into place.
     pub(crate) fn unfinished(&self) -> PathBuf {
         self.dir.join(".unfinished")
     }
@@ -100,7 +100,7 @@ impl Layout {
         self.node(id).join("conclave.toml")
     }
 
-    /// The file by which the first node starts the cluster, and which it then removes.
+    /// Returns the path of the bootstrap file, which the first node removes after use.
     pub(crate) fn bootstrap(&self, id: NodeId) -> PathBuf {
         self.node(id).join("bootstrap")
     }
@@ -113,12 +113,13 @@ impl Layout {
         self.dir.join("env")
     }
 
-    /// System roots and the cluster's authority, for programs that replace their roots.
+    /// Returns the path of a bundle of the system roots and the cluster's CA, for programs in which a custom CA file
+    /// replaces the system roots.
     pub(crate) fn roots_file(&self) -> PathBuf {
         self.dir.join("roots.pem")
     }
 
-    /// The root access key, so that `env` can be written at each start.
+    /// Returns the path of the saved root access key, which is needed to rewrite `env` on each start.
     pub(crate) fn credentials_file(&self) -> PathBuf {
         self.dir.join("root-access-key")
     }
@@ -127,7 +128,7 @@ impl Layout {
         self.dir.join("nodes.json")
     }
 
-    /// Held while `dev` runs.
+    /// Acquires the lock that is held while `dev` runs.
     pub(crate) fn lock_dev(&self) -> anyhow::Result<Lock> {
         let path = self.dir.join("dev.lock");
         let file = lock_file(&path)?;
@@ -136,7 +137,7 @@ impl Layout {
         Ok(Lock(file))
     }
 
-    /// Held while `nodes.json` is changed, or a node of it is started.
+    /// Acquires the lock that is held while changing `nodes.json` or starting a node.
     pub(crate) fn lock_nodes(&self) -> anyhow::Result<Lock> {
         let path = self.dir.join("nodes.lock");
         let file = lock_file(&path)?;
@@ -144,7 +145,7 @@ impl Layout {
         Ok(Lock(file))
     }
 
-    /// The nodes that have been started; empty before the first start.
+    /// Returns the nodes that have been started. Empty before the first start.
     pub(crate) fn read_nodes(&self) -> anyhow::Result<Vec<NodeEntry>> {
         let path = self.nodes_file();
         if !path.exists() {

@@ -1,8 +1,8 @@
-//! `conclave dev`: a cluster of real `conclave server` processes on this machine.
+//! `conclave dev`: a local cluster of real `conclave server` processes.
 //!
-//! The command calls the same functions as `operator init` and `issue-node`, starts the servers in process groups of
-//! their own, and adds the nodes through the API. It never starts a node again by itself; `restart-node` does, from
-//! another terminal.
+//! The command calls the same functions as `operator init` and `issue-node`, starts each server in its own process
+//! group, and adds the nodes through the API. It never restarts a node automatically; run `restart-node` from another
+//! terminal to do that.
 
 mod certificates;
 mod cluster;
@@ -42,8 +42,8 @@ pub(crate) fn run(args: DevArgs, output: Output) -> anyhow::Result<()> {
     }
 }
 
-/// Runs this program anew when its arguments hold the secret of the access key, which everybody sees in the process
-/// list as long as `dev` runs. The new one has it in its environment.
+/// If the secret access key was passed as an argument, re-executes this binary with the key in the environment instead.
+/// Otherwise it would be visible in the process list for as long as `dev` runs.
 fn hide_secret(args: &DevArgs) -> anyhow::Result<()> {
     let Some(secret) = &args.secret_access_key else { return Ok(()) };
     let mut given = std::env::args_os();
@@ -54,7 +54,7 @@ fn hide_secret(args: &DevArgs) -> anyhow::Result<()> {
     Err(failed).context("cannot take the secret access key out of the process list")
 }
 
-/// The arguments without the secret; `None` when they do not hold the secret.
+/// Returns the arguments without the secret access key, or `None` if they do not contain it.
 fn without_secret(mut arguments: impl Iterator<Item = OsString>) -> Option<Vec<OsString>> {
     const OPTION: &str = "--secret-access-key";
     let (mut others, mut was_there) = (Vec::new(), false);
@@ -73,7 +73,7 @@ fn without_secret(mut arguments: impl Iterator<Item = OsString>) -> Option<Vec<O
 }
 
 async fn run_cluster(args: DevArgs) -> anyhow::Result<()> {
-    // Before anything is started: a signal that comes early must stop what has been started by then.
+    // Install the handlers first, so that an early signal stops any nodes that have already started.
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let temporary = match args.data_dir {
         Some(_) => None,
@@ -119,7 +119,7 @@ fn say_ready(cluster: &DevCluster) {
         quoted(&env)
     );
     let mut out = std::io::stdout().lock();
-    // A reader who has had enough changes nothing about the nodes.
+    // A closed stdout must not affect the nodes.
     let _closed = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }
 

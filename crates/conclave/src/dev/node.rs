@@ -1,4 +1,4 @@
-//! One node's process: started, found alive or dead, stopped.
+//! Starts, probes and stops the process of a dev cluster node.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::process::CommandExt;
@@ -16,28 +16,28 @@ use types::report::Usage;
 use super::layout::{Layout, NodeEntry};
 use super::ports::PortReservations;
 
-/// Time for a node's process to listen; opening a large state takes most of it.
+/// How long a node may take to start listening. Loading a large state accounts for most of it.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(120);
-/// Time for a killed process to let go of what it holds.
+/// How long a killed process may take to release its resources.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause between two looks at a process or a port.
+/// The interval for polling a process or a port.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
-/// Lines of a log that are shown when a node ends early.
+/// The number of log lines shown when a node exits during startup.
 const LOG_TAIL_LINES: usize = 5;
 
-/// Starts the server of a node and answers its process. It is in a process group of its own: a Ctrl-C on the
-/// terminal reaches `dev` only, which stops the nodes in its own way.
+/// Spawns a node's server in its own process group, so that Ctrl-C reaches only `dev`, which then shuts the nodes down
+/// itself.
 pub(crate) fn spawn(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<Child> {
     let log = OpenOptions::new().create(true).append(true).open(&entry.log);
     let log = log.with_context(|| format!("cannot open {}", entry.log.display()))?;
-    // The file has no section for the console, so that an earlier release can still start the node.
+    // The console is configured through the environment, so that an earlier release can still read the file.
     let console = entry.console_addr.into_iter().flat_map(|address| {
         [("CONCLAVE_CONSOLE_LISTEN", address.to_string()), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true".to_owned())]
     });
     Command::new(std::env::current_exe().context("cannot find the own program")?)
         .args(["server", "--config"])
         .arg(layout.node_config(NodeId(entry.id)))
-        // Databases that are tried out run here too.
+        // In development, the databases to rotate usually run on this machine.
         .env("CONCLAVE_ROTATION_ALLOW_LOOPBACK", "true")
         .envs(console)
         .env_remove(DEV_SECRET_ACCESS_KEY)
@@ -50,27 +50,27 @@ pub(crate) fn spawn(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<Child>
         .with_context(|| format!("cannot start node {}", entry.id))
 }
 
-/// Returns whether the process that `nodes.json` names is this node's server. A zombie has no command line, and a
-/// process that got the number of a dead one has another.
+/// Returns whether the PID in `nodes.json` is this node's running server. Checking the command line rules out both
+/// zombies, which have none, and reused PIDs.
 pub(crate) fn is_alive(layout: &Layout, entry: &NodeEntry) -> bool {
     let Ok(command_line) = fs::read(format!("/proc/{}/cmdline", entry.pid)) else { return false };
     let config = layout.node_config(NodeId(entry.id));
     command_line.split(|b| *b == 0).any(|argument| argument == config.as_os_str().as_encoded_bytes())
 }
 
-/// Sends a signal to a node's process; one that is gone already is fine.
+/// Sends a signal to a node's process, if it is still running.
 pub(crate) fn signal(layout: &Layout, entry: &NodeEntry, signal: Signal) {
     let pid = i32::try_from(entry.pid).ok().and_then(Pid::from_raw);
     if let Some(pid) = pid.filter(|_| is_alive(layout, entry)) {
-        // Between the look and the call it may have ended.
+        // The process may have exited since the check.
         let _gone = kill_process(pid, signal);
     }
 }
 
-/// Starts a node of a known cluster again if it is dead; the entry, and whether it was started.
+/// Restarts a node unless it is running. Returns its entry and whether it was started.
 ///
 /// # Errors
-/// A node that the cluster does not have, or one that ends before it listens.
+/// Fails if the node is unknown or exits before it listens.
 pub(crate) async fn start_if_dead(layout: &Layout, id: NodeId) -> anyhow::Result<(NodeEntry, bool)> {
     let lock = layout.lock_nodes()?;
     let mut nodes = layout.read_nodes()?;
@@ -93,8 +93,8 @@ pub(crate) async fn start_if_dead(layout: &Layout, id: NodeId) -> anyhow::Result
     Ok((entry, true))
 }
 
-/// Waits until a killed process is gone with all its threads: until then the others hold its ports and its locks,
-/// although its first thread is a zombie already.
+/// Waits until all threads of a killed process have exited. They hold its ports and locks even after the main thread
+/// has become a zombie.
 pub(crate) async fn until_its_threads_are_gone(pid: u32) -> anyhow::Result<()> {
     let deadline = Instant::now() + EXIT_TIMEOUT;
     while is_zombie(format!("/proc/{pid}/stat")) && has_live_threads(pid) {
@@ -109,13 +109,13 @@ fn has_live_threads(pid: u32) -> bool {
     threads.map(|thread| thread.path().join("stat")).any(|stat| stat.exists() && !is_zombie(stat))
 }
 
-/// Reads proc_pid_stat(5): the state follows the name, which is in parentheses and may hold any character.
+/// Parses proc_pid_stat(5). The state follows the name, which is in parentheses and may contain any character.
 fn is_zombie(stat: impl AsRef<Path>) -> bool {
     let text = fs::read_to_string(stat).unwrap_or_default();
     text.rsplit_once(')').is_some_and(|(_, rest)| rest.trim_start().starts_with(['Z', 'X']))
 }
 
-/// Waits until the node takes connections on both ports.
+/// Waits until the node accepts connections on both ports.
 pub(crate) async fn listens(entry: &NodeEntry, child: &mut Child) -> anyhow::Result<()> {
     let deadline = Instant::now() + LISTEN_TIMEOUT;
     for address in [&entry.peer_addr, &entry.client_addr] {
@@ -133,7 +133,7 @@ pub(crate) async fn listens(entry: &NodeEntry, child: &mut Child) -> anyhow::Res
     }
 }
 
-/// Waits until the process is gone; false when the time is up.
+/// Waits for the process to exit. Returns `false` on timeout.
 pub(crate) async fn gone(layout: &Layout, entry: &NodeEntry, within: Duration) -> bool {
     let deadline = Instant::now() + within;
     while is_alive(layout, entry) {

@@ -1,4 +1,4 @@
-//! The options of a dev cluster and its ports: remembered, so that a later run resumes it.
+//! Dev cluster options and port allocation. Both are saved so that a later run can resume the cluster.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -17,7 +17,7 @@ const DEFAULT_NODES: u64 = 3;
 const DEFAULT_ACCOUNT: &str = "123456789012";
 const DEFAULT_REGIONS: [&str; 6] = ["us-east-1", "us-east-2", "us-west-1", "us-west-2", "eu-west-1", "eu-central-1"];
 
-/// The options of the command line.
+/// The options given on the command line.
 pub(crate) struct DevOptions {
     nodes: Option<u64>,
     account: Option<AccountId>,
@@ -45,7 +45,7 @@ impl DevOptions {
         })
     }
 
-    /// The options of a new cluster.
+    /// Applies the defaults and allocates ports for a new cluster.
     pub(crate) fn into_new(self, reserved: &mut PortReservations) -> anyhow::Result<(NewCluster, Remembered)> {
         let account = match self.account {
             Some(account) => account,
@@ -66,7 +66,7 @@ impl DevOptions {
         Ok((NewCluster { account, regions, credentials }, remembered))
     }
 
-    /// Refuses to resume a cluster as another one than it is.
+    /// Rejects options that conflict with those of the cluster being resumed.
     pub(crate) fn must_fit(&self, remembered: &Remembered, known: &Credentials) -> anyhow::Result<()> {
         let nodes = self.nodes.is_none_or(|nodes| nodes == remembered.ports.len() as u64);
         let account = self.account.is_none_or(|account| account.to_string() == remembered.account_id);
@@ -111,7 +111,6 @@ pub(crate) struct NewCluster {
     pub(crate) credentials: Credentials,
 }
 
-/// The ports of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ports {
     pub(crate) client: u16,
@@ -128,15 +127,15 @@ impl Ports {
     }
 }
 
-/// `dev.json`.
+/// The contents of `dev.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Remembered {
     pub(crate) account_id: String,
     pub(crate) regions: Vec<String>,
-    /// Of node 1, 2, ...
+    /// In node ID order, starting with node 1.
     pub(crate) ports: Vec<Ports>,
-    /// True if the cluster has never been ready. Nobody has used it then, and it is made anew.
+    /// Whether the cluster has never been ready. Such a cluster holds no user data and is recreated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unfinished: bool,
 }

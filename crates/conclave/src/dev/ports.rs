@@ -17,9 +17,9 @@ use socket2::{Domain, Socket, Type};
 
 use super::layout::NodeEntry;
 
-/// Below it are the ports of well-known services.
+/// Lower ports are left to well-known services.
 const FIRST_PORT: u16 = 10_000;
-/// Ports that are tried before one is taken to be nowhere.
+/// The number of random ports to try before giving up.
 const PORT_ATTEMPTS: usize = 1_000;
 
 /// The ports that this process reserves for its cluster. Child processes inherit them.
@@ -97,14 +97,14 @@ fn drawn_ports() -> impl Iterator<Item = u16> {
     (0..PORT_ATTEMPTS).map(move |_| range.start + u16::from_le_bytes(key_service::random()) % (range.end - range.start))
 }
 
-/// The larger part of the unprivileged ports beside those of outgoing connections.
+/// Returns the larger of the port ranges below and above the ephemeral range.
 pub(super) fn listening_ports() -> Range<u16> {
     let outgoing = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let mut bounds = outgoing.split_whitespace().filter_map(|bound| bound.parse::<u16>().ok());
     let (first, last) = (bounds.next().unwrap_or(32_768), bounds.next().unwrap_or(60_999));
     let (below, above) = (FIRST_PORT..first.max(FIRST_PORT), last.saturating_add(1).max(FIRST_PORT)..u16::MAX);
     match below.len().max(above.len()) {
-        // The system takes them from everywhere.
+        // The ephemeral range covers every candidate port.
         0 => FIRST_PORT..u16::MAX,
         _ if below.len() >= above.len() => below,
         _ => above,

@@ -1,7 +1,8 @@
-//! Restores the audit trail from the `audit/` files beside the backups, and records what is missing.
+//! Restores the audit trail from the `audit/` files next to the backups, and records what is missing.
 //!
-//! The newest manifest is used even with `--at`: going back to older secrets must not erase who has read them since.
-//! Every restore, including `--check`, first reads all files. A real one then reads them again to write the trail.
+//! The newest manifest is used even with `--at`, because restoring older secrets must not erase who has read them
+//! since. Every restore, including `--check`, first reads all files. A real restore then reads them again to write the
+//! trail.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -23,18 +24,18 @@ use super::decrypt::States;
 
 /// The default retention period, which applies to a restored node until its settings are copied.
 const DEFAULT_DAYS: u32 = 90;
-/// Skipped files that the output names.
+/// The maximum number of skipped files to list in the output.
 const MAX_SHOWN_FILES: usize = 10;
 
-/// The audit records that a restore brings back, and those that it does not.
+/// The audit records that a restore recovers, and the ranges that are lost.
 #[derive(Default)]
 pub(super) struct AuditRestore {
     source: Option<Source>,
     records: u64,
     missing: Vec<MissingRange>,
-    /// Files that are left out, each with the reason.
+    /// The skipped files, each with the reason.
     skipped: Vec<String>,
-    /// The details of the restore's own record.
+    /// The details for the restore's own audit record.
     details: Vec<(String, Value)>,
     is_new_cluster: bool,
     now: Timestamp,
@@ -56,7 +57,7 @@ impl AuditRestore {
     /// Reads and authenticates the audit files in `place`.
     ///
     /// # Errors
-    /// A file cannot be read, and `--skip-unreadable` is absent.
+    /// Fails on an unreadable file unless `--skip-unreadable` is set.
     pub(super) async fn read(
         place: &Place,
         states: &States,
@@ -88,7 +89,7 @@ impl AuditRestore {
         })
     }
 
-    /// Prints the lines of the restore's summary.
+    /// Prints the audit section of the restore summary.
     pub(super) fn describe(&self, out: &mut dyn Write) -> io::Result<()> {
         match self.until() {
             _ if self.is_new_cluster => return writeln!(out, "audit trail   not copied: a new cluster starts its own"),
@@ -111,10 +112,7 @@ impl AuditRestore {
         writeln!(out, "              the loss is recorded as an AuditGap. Keep old data directories: they may fill it")
     }
 
-    /// Writes the trail of the first node. It blocks, and must be called within a runtime.
-    ///
-    /// # Errors
-    /// A file that could be read before cannot be read now, or the trail cannot be written.
+    /// Writes the first node's audit trail. Blocks, and must be called from within a Tokio runtime.
     pub(super) fn write(
         &self,
         data_dir: &Path,
@@ -135,13 +133,13 @@ impl AuditRestore {
             }
             Ok(trail.finish(&self.own_records(state, region), self.now)?)
         };
-        // A runtime's own thread must not wait for a future.
+        // `block_on` cannot be called on a runtime thread.
         let written = std::thread::scope(|scope| scope.spawn(write).join());
         written.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).context("cannot restore the audit trail")
     }
 
-    /// Returns the record of the restore and those of its gaps. The first account's list the lost ranges. Every other
-    /// account gets one too, so that its reports do not claim to be complete.
+    /// Returns the audit records for the restore and its gaps. The first account's records list the lost ranges. Every
+    /// other account also gets a gap record, so that its reports do not claim to be complete.
     fn own_records(&self, state: &State, region: &str) -> Vec<Record> {
         let record = |action: &str, details| Record {
             region: region.to_owned(),

@@ -1,7 +1,8 @@
-//! The authorities whose clients the restored node takes.
+//! Determines the client CAs that a restored node trusts.
 //!
-//! The nodes of a cluster have told them to its state. The state of a cluster that was upgraded lately may lack them,
-//! and the cluster's own authorities too. Then the files beside the keyfile help: those of an operator, or of a node.
+//! Nodes normally report their client CAs to the replicated state. A recently upgraded cluster may have recorded
+//! neither those nor its own CAs. In that case, the files next to the keyfile are used, from either an operator
+//! directory or a node directory.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,27 +14,28 @@ use files::read_text;
 use net::pki::{CertificateAuthority, PrivateKeyPem, certificates};
 use state::{AuthorityRole, State};
 
-/// Places of the file from the directory of a keyfile: that of an operator, of a node in `conclave dev`, and of any
+/// Locations of the client CA file relative to a keyfile: in an operator directory, a `conclave dev` node and any other
 /// node.
 const PLACES: [&str; 3] = ["client-ca.pem", "../../operator/client-ca.pem", "tls/client-ca.pem"];
 const NONE: &str = "the backup does not say which clients the nodes trusted. Give --client-ca FILE: `client-ca.pem` \
                     of the operator's directory, or `tls/client-ca.pem` of a node";
 
-/// The authorities of clients.
+/// The client CAs of a restored cluster.
 pub(super) struct Clients {
-    /// PEM.
+    /// The trusted CA certificates, in PEM.
     pub(super) trusted: String,
-    /// One of them with its key, if this is the operator's machine.
+    /// The client CA with its private key, if the restore runs on the operator's machine.
     pub(super) authority: Option<CertificateAuthority>,
-    /// The authority of nodes there, by which the operator issues the next ones.
+    /// The node CA from the same directory, which the operator uses to issue further nodes.
     pub(super) of_nodes: Option<CertificateAuthority>,
 }
 
 impl Clients {
-    /// Finds the authorities: those of the command line, or those of the nodes.
+    /// Takes the CAs from `--client-ca`, from the state or from a file next to the keyfile, in that order of
+    /// preference.
     ///
     /// # Errors
-    /// A file that cannot be used, or no authority at all.
+    /// Fails if a file is unusable or no CA is found.
     pub(super) fn find(args: &RestoreArgs, state: &State) -> anyhow::Result<Self> {
         let file = args.client_ca.clone().or_else(|| beside(args.keyfile.as_deref()?));
         let reported: BTreeSet<Arc<str>> =
@@ -51,10 +53,10 @@ impl Clients {
         Ok(Self { trusted, authority, of_nodes })
     }
 
-    /// The authority to sign the certificate of the client port by, if clients may not know the one in the state.
+    /// Returns the CA that should sign the client port certificate if clients may not trust the server CA in the state.
     pub(super) fn signer(&self, state: &State) -> Option<&CertificateAuthority> {
         let own = state.authority(AuthorityRole::Server).map(|own| certificates(&own.certificate));
-        // One that the authority of clients vouches for has the voucher behind its own certificate.
+        // A server CA that the client CA has cross-signed stores the cross-certificate after its own.
         let is_known = own.is_some_and(|own| own.is_ok_and(|own| own.len() > 1));
         self.authority.as_ref().filter(|_| !is_known && !has_rotated_server_ca(state))
     }
@@ -65,13 +67,13 @@ pub(super) fn has_rotated_server_ca(state: &State) -> bool {
     state.authority(AuthorityRole::Server).is_some_and(|own| own.number > 1)
 }
 
-/// The file with the authorities of clients in the directory of a keyfile.
+/// Looks for the client CA file next to a keyfile.
 fn beside(keyfile: &Path) -> Option<PathBuf> {
     let directory = std::path::absolute(keyfile).ok()?.parent()?.to_owned();
     PLACES.map(|place| directory.join(place)).into_iter().find(|file| file.exists())
 }
 
-/// An authority whose key lies beside it.
+/// Loads a CA if its private key is next to the certificate.
 fn with_key(file: &Path) -> anyhow::Result<Option<CertificateAuthority>> {
     let key = file.with_extension("key");
     if !key.exists() {

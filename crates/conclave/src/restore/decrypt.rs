@@ -1,4 +1,4 @@
-//! Backups that are opened with what the operator has.
+//! Decrypts backups with the key material that the operator supplies.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,56 +24,53 @@ use super::selection::{Position, SKIP_ADVICE, Source, Sources};
 const UNKNOWN_ANCESTRY: &str = "the cluster was restored more than once since the chosen backup, and this one does \
                                 not record whether it descends from it";
 
-/// A keyfile, a token, and what was typed in.
+/// The operator's key material: a keyfile, a PKCS#11 token, and any passphrases or shares entered.
 pub(super) struct Keys {
     keyfile: Option<PathBuf>,
     token: Option<Token>,
     given: Vec<Given>,
 }
 
-/// A backup whose state is here.
+/// A decrypted backup.
 pub(super) struct Opened {
     pub(super) header: BackupHeader,
     pub(super) head: Head,
     pub(super) state: State,
 }
 
-/// The states that a restore makes one of.
+/// The backups whose states a restore merges.
 pub(super) struct States {
     /// Empty until the audit files have been read with these keys.
     pub(super) audit: Arc<AuditRestore>,
-    /// The one that was asked for.
+    /// The requested backup.
     pub(super) chosen: Opened,
-    /// The newest one that is known; `None` if that is the chosen one.
+    /// The newest known backup, or `None` if that is the chosen one.
     pub(super) newest: Option<Opened>,
-    /// The keys of the newest one.
+    /// The unsealed keyring of the newest backup.
     pub(super) unsealed: Unsealed,
-    /// Provider that has opened them.
+    /// The key material that unsealed it.
     pub(super) keys: Keys,
-    /// The files that were not used although they may be newer, with the reasons.
+    /// The files that were skipped although they may be newer, with the reasons.
     pub(super) passed_over: Vec<String>,
 }
 
 impl States {
-    /// The newest state that is known.
+    /// Returns the newest known backup.
     pub(super) fn newest(&self) -> &Opened {
         self.newest.as_ref().unwrap_or(&self.chosen)
     }
 
-    /// The nodes that the states tell of.
-    ///
-    /// # Errors
-    /// A membership that cannot be read.
+    /// Returns the nodes recorded in the memberships of both backups.
     pub(super) fn remains(&self) -> anyhow::Result<Remains> {
         Ok(Remains::of(&self.newest().head)?.and(Remains::of(&self.chosen.head)?))
     }
 }
 
 impl Keys {
-    /// Takes the providers of the command line, and asks for those that are typed in.
+    /// Collects the providers given on the command line, prompting for passphrases and shares.
     ///
     /// # Errors
-    /// [`Usage`] if there is none.
+    /// Returns [`Usage`] if there are none.
     pub(super) fn of(args: &RestoreArgs, keyring: &Keyring) -> anyhow::Result<Self> {
         let given = args.typed(keyring)?.into_iter().map(|typed| match typed {
             Typed::Passphrase(passphrase) => Given::Passphrase(Plaintext::copy_from(&passphrase)),
@@ -90,10 +87,10 @@ impl Keys {
         Ok(keys)
     }
 
-    /// The providers that a keyring can be opened with.
+    /// Returns the providers with which to unseal `keyring`.
     ///
     /// # Errors
-    /// A keyfile that cannot be read, or shares that are not enough.
+    /// Fails if the keyfile is unreadable or there are too few shares.
     pub(super) fn at_hand(&self, keyring: &Keyring) -> anyhow::Result<AtHand> {
         let mut at_hand = AtHand::given(keyring, &self.given).map_err(anyhow::Error::msg)?;
         if let Some(path) = &self.keyfile {
@@ -105,25 +102,23 @@ impl Keys {
         Ok(at_hand)
     }
 
-    /// Opens the keyring of a backup.
-    ///
-    /// # Errors
-    /// The reason, with the providers that would open it.
+    /// Unseals a backup's keyring. The error lists the providers that can unseal it.
     fn unseal(&self, header: &BackupHeader) -> anyhow::Result<Unsealed> {
         unseal(header, &self.at_hand(&header.keyring)?.refs())
     }
 }
 
-/// The life of the cluster that a backup is of.
+/// Returns the lineage of the backup's epoch, or `None` if the cluster had never been restored.
 fn lineage_of(header: &BackupHeader) -> Option<Lineage> {
     let lineage = header.founding.lineage;
     (lineage != header.cluster.0).then_some(Lineage(lineage))
 }
 
-/// Opens the chosen backup, and the newest one that descends from it.
+/// Decrypts the chosen backup and the newest one that descends from it.
 ///
 /// # Errors
-/// No backup can be used. Without `--skip-unreadable`, also if an older backup would have to replace an unusable one.
+/// Fails if no backup is usable. Without `--skip-unreadable`, also fails if an older backup would have to replace an
+/// unusable one.
 pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progress) -> anyhow::Result<States> {
     let mut failures = Failures { may_skip: args.skip_unreadable, all: Vec::new() };
     let mut entered = None;
@@ -181,7 +176,8 @@ impl Failures {
         self.all.push(Failure { text: format!("{}: {error:#}", file.display()), file, position });
     }
 
-    /// Refuses to replace a failed backup with an older one. An intact copy of the same state loses nothing.
+    /// Refuses to fall back from a failed backup to an older one. An intact copy of the same state is allowed, since
+    /// nothing is lost.
     fn allow_fallback_to(&self, position: Position) -> anyhow::Result<()> {
         match self.all.iter().find(|failure| failure.position > Some(position)) {
             Some(failure) if !self.may_skip => anyhow::bail!("{}. {SKIP_ADVICE}", failure.text),
@@ -230,7 +226,8 @@ async fn newest_descendant(
     Ok(None)
 }
 
-/// Reads the chosen backup. Returns it with the newest one, and the keys of the newer of the two.
+/// Reads the chosen backup. Returns it together with the newest backup and the unsealed keyring of the newer of the
+/// two.
 async fn read_chosen(
     backup: OpenBackup,
     keys: &Keys,
@@ -250,7 +247,8 @@ async fn read_with_own_keyring(reader: OpenBackup, keys: &Keys) -> anyhow::Resul
     Ok((read(reader, shared(&unsealed)?).await?, unsealed))
 }
 
-/// Reads a backup with the terms of a newer one, or with its own keyring if some of its terms are retired by now.
+/// Reads a backup with the barrier key terms of a newer one, or with its own keyring if some of its terms have since
+/// been retired.
 async fn read_older(reader: OpenBackup, keys: &Keys, newer: &Unsealed) -> anyhow::Result<Opened> {
     if reader.must_be_sealed_by(&newer.barrier).is_ok() {
         return read(reader, shared(newer)?).await;
@@ -258,7 +256,7 @@ async fn read_older(reader: OpenBackup, keys: &Keys, newer: &Unsealed) -> anyhow
     Ok(read_with_own_keyring(reader, keys).await?.0)
 }
 
-/// The terms of a keyring, for threads that share them.
+/// Returns a copy of the encryption barrier that can be shared between threads.
 fn shared(unsealed: &Unsealed) -> anyhow::Result<Arc<Barrier>> {
     let barrier = &unsealed.barrier;
     Ok(Arc::new(barrier.up_to(barrier.active_term())?))

@@ -1,4 +1,4 @@
-//! The files of the first node of a restored cluster: configuration, certificates, keyring and data.
+//! Writes the first node of a restored cluster: its configuration, certificates, keyring and data.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,12 +24,12 @@ use super::audit_trail::AuditRestore;
 use super::client_cas::{Clients, has_rotated_server_ca};
 use super::decrypt::States;
 
-/// Time for which the certificates of a node are valid. It renews them by itself.
+/// The lifetime of the node's initial certificates, which it renews automatically.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);
-/// The example of a configuration that the package installs.
+/// The example configuration that the package installs.
 const EXAMPLE: &[u8] = include_bytes!("../../../../deploy/conclave.toml");
 
-/// A cluster that is about to begin with a state.
+/// A restored cluster, ready to be written to disk.
 pub(super) struct Beginning {
     pub(super) cluster: ClusterId,
     pub(super) keyring: Keyring,
@@ -37,16 +37,16 @@ pub(super) struct Beginning {
     pub(super) state: State,
     pub(super) remains: Remains,
     pub(super) clients: Clients,
-    /// The keyfile that opens the keyring, if one does.
+    /// The keyfile that unseals the keyring, if any.
     pub(super) keyfile: Option<PathBuf>,
-    /// The token that does.
+    /// The PKCS#11 token that unseals the keyring, if any.
     pub(super) token: Option<Token>,
-    /// True if the client ports have an authority that no client knows yet.
+    /// Whether the server CA is new, and therefore not yet trusted by any client.
     pub(super) has_new_authority: bool,
     audit: Arc<AuditRestore>,
 }
 
-/// The node that was made.
+/// The ID and paths of the node that was written.
 #[derive(Debug)]
 pub(super) struct Made {
     pub(super) node: NodeId,
@@ -55,10 +55,10 @@ pub(super) struct Made {
 }
 
 impl Beginning {
-    /// The next life of the cluster that the backup is of.
+    /// Prepares the next epoch of the cluster that the backup came from.
     ///
     /// # Errors
-    /// A keyring that takes no more terms, or an authority that cannot be made.
+    /// Fails if the keyring cannot take another barrier key term or a CA cannot be created.
     pub(super) fn of_same(
         states: &States,
         mut state: State,
@@ -89,10 +89,10 @@ impl Beginning {
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
     }
 
-    /// Another cluster with the same secrets, whose keyring these providers open.
+    /// Prepares a new cluster with the same secrets and a new keyring that `providers` can unseal.
     ///
     /// # Errors
-    /// A provider that cannot wrap a key, or a key in the state that does not open.
+    /// Fails if a provider cannot wrap the root key or a key in the state cannot be decrypted.
     pub(super) fn of_another(
         states: &States,
         state: &State,
@@ -124,21 +124,19 @@ impl Beginning {
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
     }
 
-    /// Issues the node's certificates as [`Self::write`] does, and discards them.
-    ///
-    /// # Errors
-    /// An invalid host name, or a CA that cannot sign.
+    /// Issues the node's certificates as [`Self::write`] does and discards them, to detect an invalid host name or a CA
+    /// that cannot sign.
     pub(super) fn check(&self, args: &RestoreArgs) -> anyhow::Result<()> {
         let placeholder = ["localhost".to_owned()];
         let hosts = if args.hosts.is_empty() { &placeholder[..] } else { &args.hosts[..] };
         self.certificates(self.remains.next_id(), hosts).map(drop)
     }
 
-    /// Writes the node into directories that are empty. A command that is cut off leaves them so that no node starts
-    /// there.
+    /// Writes the node into empty directories. If interrupted, it leaves them marked as incomplete so that no node
+    /// starts there.
     ///
     /// # Errors
-    /// A directory that is not empty, or a file that cannot be written. The directories are as before then.
+    /// Fails if a directory is not empty or a file cannot be written. The directories are then rolled back.
     pub(super) fn write(&self, args: &RestoreArgs) -> anyhow::Result<Made> {
         let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
         let owners = [owner(&dir), owner(&data_dir)];
@@ -156,7 +154,7 @@ impl Beginning {
                 Ok(made)
             }
             Err(error) => {
-                // The first error is the one to tell. What stays is known to be half made.
+                // Report the original error. Anything left behind is still marked as incomplete.
                 let _cleared = half_made.give_up();
                 Err(error)
             }
@@ -189,7 +187,7 @@ impl Beginning {
         self.keyring.store(&data_dir.join("keyring"))?;
         let node = found_node(data_dir, &self.barrier, &self.state, member, &self.remains)?;
         let (issued, server) = self.certificates(id, &args.hosts)?;
-        // The file is also for clients on this machine, as on every node.
+        // As on every node, clients on this machine also use this file.
         let mut client_ca = self.clients.trusted.clone();
         if self.has_new_authority || has_rotated_server_ca(&self.state) {
             client_ca += &trusted_authorities(&self.state, AuthorityRole::Server);
@@ -210,7 +208,7 @@ impl Beginning {
         Ok(Made { node, config: dir.join("conclave.toml"), data_dir: data_dir.to_owned() })
     }
 
-    /// The certificates of the peer port and of the client port.
+    /// Issues the peer port and client port certificates.
     fn certificates(&self, node: NodeId, hosts: &[String]) -> anyhow::Result<(Issued, Issued)> {
         let now = SystemTime::now();
         let open = |role| OpenedAuthority::open(&self.state, &self.barrier, role);
@@ -223,10 +221,7 @@ impl Beginning {
     }
 }
 
-/// Checks that [`Beginning::write`] can use the node's directories, without changing them.
-///
-/// # Errors
-/// A directory is not empty or not writable.
+/// Checks that the node's directories are empty and writable, as [`Beginning::write`] requires, without changing them.
 pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
     let (dir, data_dir) = (std::path::absolute(&args.dir)?, std::path::absolute(&args.data_dir)?);
     HalfMade::check(&data_dir, &[&dir], is_example)?;
@@ -242,18 +237,18 @@ fn is_example(path: &Path) -> bool {
     fs::read(path).is_ok_and(|content| content == EXAMPLE)
 }
 
-/// The terms of a keyring for nodes that have an older one, each sealed under the one before it. The saved state has
-/// such a chain too, which lacks the terms of a keyring that was put into the backup later.
+/// Builds the key chain for nodes with an older keyring, in which each barrier key term is encrypted under the previous
+/// one. The chain in the saved state is not enough: it lacks the terms of a keyring that was added to the backup later.
 fn chain_of(keyring: &Keyring, barrier: &Barrier) -> anyhow::Result<Vec<u8>> {
     let terms = keyring.terms().map(|term| barrier.up_to(term)).collect::<Result<Vec<_>, _>>()?;
     let links = terms.iter().zip(terms.iter().skip(1));
     Ok(links.fold(Vec::new(), |chain, (older, newer)| older.extend_chain(&chain, newer)))
 }
 
-/// Gives a state the authorities that it lacks. Answers true if the client port has a new one, which no client knows.
+/// Adds any missing CAs to the state. Returns `true` if it created a server CA, which no client trusts yet.
 ///
-/// There is none for the client port where the authority of clients signs its certificates, as in clusters of older
-/// releases. `conclave cluster authority import` gives the cluster one of its own.
+/// No server CA is created if the client CA is available to sign client port certificates, as in clusters from older
+/// releases. `conclave cluster authority import` adds one later.
 fn begin_authorities(state: &mut State, barrier: &Barrier, clients: &Clients) -> anyhow::Result<bool> {
     let [has_nodes, has_servers] =
         [AuthorityRole::Node, AuthorityRole::Server].map(|role| state.authority(role).is_some());
@@ -276,7 +271,7 @@ fn begin_authorities(state: &mut State, barrier: &Barrier, clients: &Clients) ->
     Ok(true)
 }
 
-/// The regions of the configuration. Without a choice they are those with secrets, the one with the most first.
+/// Returns the regions to configure. The default is the regions that have secrets, in descending order of secret count.
 pub(super) fn regions_of(state: &State, args: &RestoreArgs) -> anyhow::Result<Vec<String>> {
     if !args.regions.is_empty() {
         return Ok(regions(&args.regions)?.iter().map(|region| region.as_str().to_owned()).collect());
@@ -291,13 +286,13 @@ pub(super) fn regions_of(state: &State, args: &RestoreArgs) -> anyhow::Result<Ve
     Ok(if names.is_empty() { vec!["us-east-1".to_owned()] } else { names })
 }
 
-/// User and group of a directory, or of the nearest one above it that is there.
+/// Returns the user and group that own a directory or its nearest existing ancestor.
 fn owner(dir: &Path) -> Option<(u32, u32)> {
     let metadata = dir.ancestors().find_map(|dir| fs::metadata(dir).ok())?;
     Some((metadata.uid(), metadata.gid()))
 }
 
-/// Gives all files to the user that the node will run as, if root has written them.
+/// When running as root, recursively changes ownership to the user that the node will run as.
 fn hand_over(path: &Path, owner: Option<(u32, u32)>) -> anyhow::Result<()> {
     let Some((user, group)) = owner.filter(|(user, _)| own_id() == 0 && *user != 0) else { return Ok(()) };
     lchown(path, Some(user), Some(group)).with_context(|| format!("cannot give {} to its user", path.display()))?;

@@ -1,4 +1,4 @@
-//! The members of the cluster as the backup knows them. One that still serves would go on beside the restored cluster.
+//! Probes the members recorded in the backup. One that is still serving would diverge from the restored cluster.
 
 use std::time::Duration;
 
@@ -11,20 +11,16 @@ use net::{Trust, ask};
 use state::{AuthorityRole, State};
 use types::ClusterId;
 
-/// Time for a member to answer.
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 
-/// Refuses a restore beside members that serve, and answers the addresses of those that could not be asked.
-///
-/// # Errors
-/// The first member that serves.
+/// Fails if an old member is still serving. Otherwise returns the addresses of the members that did not respond.
 pub(super) async fn must_be_gone(
     cluster: ClusterId,
     remains: &Remains,
     state: &State,
     client_ca: &str,
 ) -> anyhow::Result<Vec<String>> {
-    // Before the cluster had an authority of its own for client ports, that of clients has signed their certificates.
+    // In clusters that predate the server CA, the client CA signed the client port certificates.
     let trusted = trusted_authorities(state, AuthorityRole::Server) + client_ca;
     let mut questions = Vec::new();
     for (_, member) in remains.members() {
@@ -46,7 +42,7 @@ pub(super) async fn must_be_gone(
     Ok(silent)
 }
 
-/// Returns whether a node serves requests; `None` without an answer.
+/// Returns whether a node is ready to serve requests, or `None` if it does not respond.
 pub(super) async fn serves(address: &str, trusted: &str) -> Option<bool> {
     let request = Request::get(format!("https://{address}/readyz")).body(Bytes::new()).ok()?;
     let answer = tokio::time::timeout(ANSWER_TIME, ask(request, Trust::Authorities(trusted), |_, _| true)).await;

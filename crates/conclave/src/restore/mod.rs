@@ -1,15 +1,13 @@
-//! `conclave restore`: a cluster of one node from a backup, and what opens it.
+//! `conclave restore`: creates a single-node cluster from a backup and its unseal key material.
 //!
-//! ```text
-//! selection       the backup that was asked for, and newer ones
-//! decrypt         their states. What has ended since the first one stays ended (`state/src/restore/revocations.rs`)
-//! audit_trail     the audit trail from the files beside the backups, and its gaps
-//! revocation      `--revoke-credentials` (`state/src/iam/credential.rs`)
-//! summary         what comes back and what does not
-//! client_cas      the authorities whose clients the node takes
-//! former_members  nothing is restored beside a cluster that serves
-//! first_node      the next life of the cluster (`state/src/restore/epoch.rs`), in two directories
-//! ```
+//! A restore has these steps:
+//! 1. Find the requested backup and any newer ones.
+//! 2. Decrypt their states. Secrets come from the requested backup, and revocations from the newest.
+//! 3. Read the audit trail from the files next to the backups, and identify its gaps.
+//! 4. Summarize what is and is not restored, and apply `--revoke-credentials`.
+//! 5. Determine the client CAs to trust.
+//! 6. Check that no member of the old cluster is still serving.
+//! 7. Write the first node of the next epoch to its configuration and data directories.
 
 mod audit_trail;
 mod client_cas;
@@ -43,13 +41,10 @@ use self::revocation::Revoked;
 use self::selection::Sources;
 use self::summary::Summary;
 
-/// The configuration of the service that the package installs.
+/// The configuration file of the packaged systemd service.
 const SYSTEM_CONFIG: &str = "/etc/conclave/conclave.toml";
 
-/// Restores a cluster, or tells what would come of it.
-///
-/// # Errors
-/// The reason why nothing was restored.
+/// Restores a cluster, or checks or rehearses a restore.
 pub(crate) fn run(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     tokio::runtime::Runtime::new()?.block_on(Box::pin(restore(args, output)))
 }
@@ -67,7 +62,7 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
         summary.revoked = Some(Revoked::apply(&mut state, &args.kept_root_certificates)?);
     }
     if args.rehearse {
-        // The rehearsal uses a CA of its own, but must not pass where a restore would fail.
+        // The rehearsal uses its own CA, but must not pass if a real restore would fail.
         Clients::find(args, &state)?;
         drop(progress);
         states.passed_over.iter().for_each(|reason| warn(&format!("passed over {reason}")));
@@ -84,7 +79,7 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
     tell(args, &summary, &beginning, &made, &silent, output)
 }
 
-/// Makes the node. The addresses are those of old members that have not answered.
+/// Writes the node. Also returns the addresses of the old members that did not respond.
 async fn make(
     args: &RestoreArgs,
     sources: &Sources,
@@ -96,13 +91,13 @@ async fn make(
     Ok((beginning, made, silent))
 }
 
-/// A restore that only remains to be written.
+/// A restore that is ready to be written.
 struct Prepared {
     beginning: Beginning,
     /// Addresses of the old members that did not respond.
     silent: Vec<String>,
-    /// The reasons why a restore would fail on this machine right now. Only a `--check` that names no node gets this
-    /// far with any: it verifies backups, also next to a running cluster.
+    /// Why a restore would currently fail on this machine. Non-empty only for a `--check` that names no node, which
+    /// verifies backups and may run alongside a live cluster.
     blockers: Vec<String>,
 }
 
@@ -129,7 +124,7 @@ async fn prepare(args: &RestoreArgs, sources: &Sources, states: &States, state: 
     Ok(Prepared { beginning, silent: silent.unwrap_or_default(), blockers })
 }
 
-/// The state that a restore begins with: the secrets of the chosen backup, and all else of the newest one.
+/// Returns the initial state: secrets from the chosen backup, and everything else from the newest one.
 fn one_of(states: &States) -> anyhow::Result<State> {
     let chosen = &states.chosen.state;
     let Some(newest) = &states.newest else { return Ok(chosen.clone()) };

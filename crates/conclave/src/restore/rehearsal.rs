@@ -1,6 +1,7 @@
-//! A rehearsal: the backup is restored, a node serves it on this machine alone, one secret is read, and nothing stays.
+//! Rehearses a restore: restores the backup to a temporary directory, serves it on loopback, reads one secret and
+//! deletes everything.
 //!
-//! The node is that of another cluster. So it knows no address of the first one, and makes no backup.
+//! The node belongs to a new cluster, so it knows none of the original cluster's addresses and takes no backups.
 
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::path::Path;
@@ -25,21 +26,19 @@ use super::decrypt::States;
 use super::first_node::{Beginning, Made};
 use super::former_members::serves;
 
-/// This program, also after its file has been replaced by a newer one.
+/// The running executable. This path remains valid after an upgrade replaces the file.
 const OWN_PROGRAM: &str = "/proc/self/exe";
-/// Time for the node to serve. It reads the whole state first.
+/// How long the node may take to become ready. It must first load the whole state.
 const START_TIME: Duration = Duration::from_mins(10);
 const ASK_PAUSE: Duration = Duration::from_millis(200);
 const BROKEN_OFF: &str = "the rehearsal was broken off, and nothing is left of it";
-/// Characters of the node's last words that are told.
+/// The number of characters from the end of the node's log to include in an error.
 const TOLD_CHARS: usize = 2_000;
 
-/// Restores into a temporary directory, and tells how long everything took.
-///
-/// # Errors
-/// The step that failed.
+/// Restores into a temporary directory and reports how long it took.
 pub(super) async fn run(args: &RestoreArgs, states: &States, state: &State, output: Output) -> anyhow::Result<()> {
-    // A signal would end the process at once, and leave all secrets there with the keyfile that opens them.
+    // An unhandled signal would skip the cleanup, leaving all secrets on disk along with the keyfile that decrypts
+    // them.
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     tokio::select! {
         rehearsed = Box::pin(rehearse(args, states, state, output)) => rehearsed,
@@ -63,7 +62,7 @@ async fn rehearse(args: &RestoreArgs, states: &States, state: &State, output: Ou
     let log = directory.path().join("log");
     let mut node = start(&made, &log)?;
     let read = read_one(&beginning.state, &authority, &own, &mut node).await;
-    // The node has nothing that is worth an orderly end.
+    // The node is disposable, so it needs no graceful shutdown.
     let _ended = node.kill().await;
     let name = read.with_context(|| last_words(&log))?;
     let all = begun.elapsed();
@@ -82,7 +81,7 @@ async fn rehearse(args: &RestoreArgs, states: &States, state: &State, output: Ou
     })
 }
 
-/// The options of a node that nobody else reaches.
+/// Returns the arguments for a node that listens only on loopback.
 fn on_this_machine(args: &RestoreArgs, directory: &Path) -> anyhow::Result<RestoreArgs> {
     let free = || Ok::<_, std::io::Error>(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port());
     let mut own = args.clone();
@@ -96,13 +95,13 @@ fn on_this_machine(args: &RestoreArgs, directory: &Path) -> anyhow::Result<Resto
 fn start(made: &Made, log: &Path) -> anyhow::Result<Child> {
     let log = std::fs::File::create(log)?;
     let mut server = Command::new(OWN_PROGRAM);
-    // Variables could replace a part of the configuration.
+    // Clear the environment, which could override the configuration.
     server.args(["server", "--config"]).arg(&made.config).env_clear().kill_on_drop(true);
     server.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     server.spawn().context("the node cannot be started")
 }
 
-/// Reads a secret through the node as root does; `None` if no secret can be read.
+/// Reads one secret through the node as root. Returns `None` if there is no readable secret.
 async fn read_one(
     state: &State,
     authority: &CertificateAuthority,
@@ -150,7 +149,7 @@ async fn wait_until_ready(address: &str, trusted: &str, node: &mut Child) -> any
     Ok(())
 }
 
-/// A secret of the first account with a current value under a key that is enabled.
+/// Finds a secret in the first account whose current version is encrypted under an enabled key.
 fn readable(state: &State) -> Option<&Secret> {
     let account = state.cluster()?.account;
     let is_readable = |secret: &&Secret| {
@@ -163,7 +162,7 @@ fn readable(state: &State) -> Option<&Secret> {
     of_account.filter(|secret: &&Secret| secret.namespace.account == account).find(is_readable)
 }
 
-/// The end of the node's log, for a rehearsal that has failed.
+/// Returns the error context for a failed rehearsal, which includes the end of the node's log.
 fn last_words(log: &Path) -> String {
     let text = std::fs::read_to_string(log).unwrap_or_default();
     let start = text.char_indices().rev().nth(TOLD_CHARS).map_or(0, |(at, _)| at);

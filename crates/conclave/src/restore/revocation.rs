@@ -11,7 +11,7 @@ use super::summary::counted;
 /// The result of revoking all credentials.
 pub(super) struct Revoked {
     credentials: Vec<RevokedCredential>,
-    /// URIs of the root certificates that stay bound; that of the first account comes first.
+    /// The URIs of the root certificates that stay bound, starting with the first account's.
     kept: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Finds the backups of a restore: the requested one, and newer ones that record later revocations.
+//! Finds the backups for a restore: the requested one, and newer ones that record later revocations.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,16 +18,16 @@ pub(super) const SKIP_ADVICE: &str = "Fix that, or pass --skip-unreadable to res
 /// The epoch and the log index of a backup.
 pub(super) type Position = (u64, u64);
 
-/// The backups of a restore.
+/// The backups available to a restore.
 #[derive(Debug)]
 pub(super) struct Sources {
     /// The directory or the bucket prefix that holds the backups.
     pub(super) place: Place,
     /// The file whose secrets are restored, followed by its fallbacks from newest to oldest. Never empty.
     pub(super) candidates: Vec<Source>,
-    /// The files that `--skip-unreadable` has skipped, with their errors.
+    /// The files skipped because of `--skip-unreadable`, with their errors.
     pub(super) skipped: Vec<String>,
-    /// All backups of the cluster, the oldest first.
+    /// All of the cluster's backups, oldest first.
     backups: Vec<Found>,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct Sources {
 #[derive(Debug)]
 pub(super) struct Source {
     pub(super) file: PathBuf,
-    /// Absent for the file that the operator has named.
+    /// `None` if the operator named this file explicitly.
     pub(super) listed: Option<Found>,
 }
 
@@ -52,7 +52,7 @@ impl Sources {
         positions.fold((0, 0), |(epoch, index), position| (epoch.max(position.0), index.max(position.1)))
     }
 
-    /// Returns the backups after `chosen`, the newest first.
+    /// Returns the backups after `chosen`, newest first.
     pub(super) fn newer_than(&self, chosen: &BackupHeader) -> Vec<&Found> {
         self.backups.iter().rev().filter(|found| found.position() > (chosen.founding.epoch, chosen.index)).collect()
     }
@@ -85,14 +85,14 @@ pub(super) async fn choose(args: &RestoreArgs) -> anyhow::Result<Sources> {
     }
     let (place, file) = locate(&args.from, &args.store)?;
     if !metadata.is_file() {
-        // A pipe can be read only once, and has no neighbors.
+        // A pipe can be read only once and has no sibling files.
         return of_named(place, file, Listing::default(), args);
     }
     let backup = place.open(&file, &Meter::default()).await.with_context(|| args.from.clone())?;
     with_neighbors(place, file, backup, args).await
 }
 
-/// An address in a bucket is a prefix if there are backups under it, and otherwise an object.
+/// Treats a bucket URL as a prefix if there are backups under it, and as an object otherwise.
 async fn of_bucket(args: &RestoreArgs) -> anyhow::Result<Sources> {
     let prefix = place(&args.from, &args.store)?;
     let listed = match prefix.list().await {

@@ -1,4 +1,4 @@
-//! The facts that an operator has to know before a restore: what comes back, and what does not.
+//! The restore summary, which tells the operator what is restored and what is lost.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::revocation::Revoked;
 /// The security-relevant sections of `conclave.toml`. A backup holds no node configuration.
 const NOT_RESTORED: [&str; 6] = ["oidc", "rotation", "audit", "notify", "console", "limits"];
 
-/// Effects that a restore would have.
+/// The effects of a restore.
 pub(super) struct Summary {
     cluster: String,
     epoch: u64,
@@ -24,9 +24,9 @@ pub(super) struct Summary {
     secrets: usize,
     accounts: usize,
     access_keys: usize,
-    /// Time of the backup with the secrets.
+    /// The time of the backup that supplies the secrets.
     at: Timestamp,
-    /// Time of the newest backup, and what has ended between the two.
+    /// The time of the newest backup, and what was revoked or deleted between the two.
     ended: Option<(Timestamp, Ended)>,
     rotations: usize,
     deletions: usize,
@@ -35,15 +35,15 @@ pub(super) struct Summary {
     /// Present with `--revoke-credentials`.
     pub(super) revoked: Option<Revoked>,
     passed_over: Vec<String>,
-    /// The regions of the new configuration; the first one is the default.
+    /// The regions in the new configuration. The first is the default.
     regions: Vec<String>,
-    /// The reasons why a restore would fail on this machine right now.
+    /// Why a restore would currently fail on this machine.
     pub(super) blockers: Vec<String>,
     now: Timestamp,
 }
 
 impl Summary {
-    /// Compares the states, of which `state` is made.
+    /// Summarizes `state` and compares the backups that it was merged from.
     pub(super) fn of(states: &States, state: &State, regions: Vec<String>, revives: bool, now: Timestamp) -> Self {
         let (header, chosen) = (&states.chosen.header, &states.chosen.state);
         let due = state.due(now).count() + state.keys_due(now).count() + state.accounts_due(now).count();
@@ -52,7 +52,7 @@ impl Summary {
             epoch: header.founding.epoch,
             index: header.index,
             secrets: state.secret_count(),
-            // The first account stands apart.
+            // `accounts_after` does not include the first account.
             accounts: 1 + state.accounts_after(None).filter(|account| state.is_open(account.id)).count(),
             access_keys: state.active_access_keys(),
             at: header.at,
@@ -150,7 +150,7 @@ impl Summary {
         self.blockers.iter().try_for_each(|blocker| writeln!(out, "blocked       a restore here would fail: {blocker}"))
     }
 
-    /// A time of today without its date.
+    /// Formats a time, omitting the date if it is today.
     fn time(&self, at: Timestamp) -> String {
         let form = if at.start_of_day() == self.now.start_of_day() { "%H:%M:%SZ" } else { "%Y-%m-%dT%H:%M:%SZ" };
         moment(at).map_or_else(|| "an unknown time".to_owned(), |at| at.strftime(form).to_string())
@@ -161,7 +161,7 @@ fn moment(at: Timestamp) -> Option<Moment> {
     Moment::from_millisecond(i64::try_from(at.as_millis()).ok()?).ok()
 }
 
-/// The kinds of things that have ended, with their numbers.
+/// Returns the number of revoked or deleted items of each kind, omitting zeros.
 fn list(ended: Ended) -> Vec<(&'static str, usize)> {
     let Ended {
         accounts,

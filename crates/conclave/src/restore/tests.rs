@@ -1,4 +1,4 @@
-//! A restore from a backup of a cluster that has just begun, as the command line asks for it.
+//! Tests that restore backups of a freshly bootstrapped cluster, driven by command-line arguments.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,7 +30,7 @@ struct Line {
     args: RestoreArgs,
 }
 
-/// A cluster of which a backup and the operator's directory are left.
+/// A lost cluster, of which only a backup and the operator directory remain.
 struct Lost {
     place: TempDir,
     operator: OperatorDir,
@@ -58,7 +58,7 @@ impl Lost {
         lost
     }
 
-    /// Writes a backup of `state` that began `index` seconds after [`AT`].
+    /// Writes a backup of `state` that was taken `index` seconds after [`AT`].
     fn write(&self, name: &str, index: u64, state: &State) -> PathBuf {
         let keyring = key_service::Keyring::load(&self.operator.keyring()).unwrap();
         let last = LogId { term: 7, leader: NodeId(1), index };
@@ -84,7 +84,7 @@ impl Lost {
         Line::try_parse_from(line).unwrap().args
     }
 
-    /// Returns the log indexes of the chosen and of the newest backup, and the files that were passed over.
+    /// Returns the log indexes of the chosen and newest backups, and the skipped files.
     async fn used(&self, from: &Path, more: &[&str]) -> Result<(u64, u64, String), String> {
         let args = self.args(from, &self.operator.keyfile(), more);
         let sources = selection::choose(&args).await.map_err(|error| format!("{error:#}"))?;
@@ -104,7 +104,7 @@ impl Lost {
     }
 }
 
-/// The state that the first node begins with.
+/// Returns the state immediately after bootstrap.
 fn started(operator: &OperatorDir, barrier: &Barrier) -> State {
     let sealed = fs::read(operator.bootstrap()).unwrap();
     let proposal = decode_proposal(&barrier.open(SealedKind::Bootstrap, b"", &sealed).unwrap()).unwrap();
@@ -113,7 +113,7 @@ fn started(operator: &OperatorDir, barrier: &Barrier) -> State {
     state
 }
 
-/// Every file under a directory with its content.
+/// Returns the path and contents of every file under a directory.
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory).into_iter().flatten() {
@@ -138,12 +138,12 @@ async fn a_backup_and_a_keyfile_make_a_node_that_can_start() {
         (made.node, lost.cluster, &lost.path("data"))
     );
     check_data_dir(&lost.path("data"), lost.cluster, made.node, Levels::KNOWN).unwrap();
-    // The operator's directory has the key of the clients' authority, so that they need no other file.
+    // The operator directory has the client CA's key, so clients need no new CA file.
     let server = fs::read_to_string(lost.path("node/tls/server.pem")).unwrap();
     let clients = fs::read_to_string(lost.operator.client_ca()).unwrap();
     assert!(!beginning.has_new_authority && net::pki::is_signed_by(&server, &clients));
 
-    // The directories belong to a node now.
+    // The directories now belong to a node.
     let before = files(lost.place.path());
     let refused = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.err().unwrap().to_string();
     assert!(refused.contains("is not empty") && files(lost.place.path()) == before, "{refused}");
@@ -233,7 +233,7 @@ async fn unusable_newer_backup_stops_the_restore_unless_skipped() {
         }
     }
 
-    // An intact copy makes up for the damaged file.
+    // An intact copy substitutes for the corrupt file.
     fs::remove_file(&newest).unwrap();
     fs::write(&newest, damaged).unwrap();
     fs::write(lost.path("copy"), whole).unwrap();

@@ -1,7 +1,8 @@
-//! The level on this node: the levels that its program knows, and the highest one in its files. See [`state::Level`].
+//! Tracks the level (cluster version) on this node: the levels that the binary supports, and the highest level in its
+//! files. See [`state::Level`].
 //!
-//! The file `node` names the level of the data before the first entry of it counts as applied. So another program finds
-//! it there before it opens anything (`data_dir`).
+//! A level is written to the `node` file before its first entry counts as applied, so any other binary finds it there
+//! before opening the data.
 
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -17,15 +18,14 @@ use crate::data_dir::rollback_detection::lock;
 use crate::replica::{Inner, Replica};
 use crate::write::propose::Receipt;
 
-/// The level of this node's data.
 pub(crate) struct DataLevel {
     known: Levels,
     dir: Arc<Mutex<DataDir>>,
-    /// [`DataDir::level`], for those who must not wait for a disk.
+    /// A copy of [`DataDir::level`] that can be read without waiting for disk I/O.
     in_files: AtomicU32,
-    /// The start of the program, or the last fall of the level since.
+    /// When the process started or the level was last lowered, whichever is later.
     steady_since: Mutex<Instant>,
-    /// The level that this program does not know and was given all the same.
+    /// Set when the node encounters a level that this binary does not support.
     refused: watch::Sender<Option<UnknownLevel>>,
 }
 
@@ -40,10 +40,10 @@ impl DataLevel {
         self.known
     }
 
-    /// Takes notice of the level that the state has from now on; durable on return.
+    /// Durably records the state's new level.
     ///
     /// # Errors
-    /// When the program does not know it, or it cannot be written down. The node ends then.
+    /// Fails if this binary does not support the level or it cannot be written. The node then exits.
     pub(crate) fn note(&self, level: Level) -> io::Result<()> {
         self.known.must_have(level).map_err(|unknown| io::Error::other(self.refuse(unknown)))?;
         let mut dir = lock(&self.dir);
@@ -56,7 +56,7 @@ impl DataLevel {
         Ok(())
     }
 
-    /// Takes notice that the files hold nothing any more that was written at a higher level than that.
+    /// Records that the files no longer contain data written above `level`.
     pub(crate) fn is_free_above(&self, level: Level) -> io::Result<()> {
         let mut dir = lock(&self.dir);
         dir.is_free_above(level).map_err(io::Error::other)?;
@@ -64,18 +64,18 @@ impl DataLevel {
         Ok(())
     }
 
-    /// Has the node end because of a level that it cannot read.
+    /// Makes the node exit because of an unsupported level.
     pub(crate) fn refuse(&self, unknown: UnknownLevel) -> UnknownLevel {
         self.refused.send_replace(Some(unknown));
         unknown
     }
 
-    /// The level that the node ends for.
+    /// Returns the unsupported level that is stopping the node, if any.
     pub(crate) fn refused(&self) -> Option<UnknownLevel> {
         *self.refused.borrow()
     }
 
-    /// Resolves when the node has to end for its level.
+    /// Resolves when the node must exit because of an unsupported level.
     pub(crate) async fn is_refused(&self) -> UnknownLevel {
         let mut refused = self.refused.subscribe();
         loop {
@@ -94,16 +94,16 @@ impl DataLevel {
     }
 }
 
-/// A node's report on levels.
+/// The levels of a node's binary and data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LevelReport {
-    /// Levels that its program knows.
+    /// The levels that the binary supports.
     pub known: Levels,
-    /// The level of its state.
+    /// The level of the node's state.
     pub state: Level,
-    /// The highest level of anything in its files. A program that does not know it cannot start there.
+    /// The highest level of any data in the node's files. A binary must support it to start there.
     pub in_files: Level,
-    /// Time since its program was started, or since the level has last fallen.
+    /// Time since the process started or the level was last lowered.
     pub steady: Duration,
 }
 
@@ -115,7 +115,7 @@ impl LevelReport {
         to.steady_ms = u64::try_from(steady.as_millis()).unwrap_or(u64::MAX);
     }
 
-    /// Reads a report. A node of a release before levels says nothing, and knows the first one.
+    /// Decodes a report. Releases that predate levels leave the fields unset, which means the first level.
     pub(crate) fn read(from: &pb::LocalStatusResponse) -> Self {
         let level = |number: u32| Level(number.max(Level::FIRST.0));
         Self {
@@ -128,7 +128,7 @@ impl LevelReport {
 }
 
 impl Replica {
-    /// The levels that this program knows.
+    /// Returns the levels that this binary supports.
     pub fn known_levels(&self) -> Levels {
         self.inner.level.known()
     }
@@ -139,16 +139,17 @@ impl Inner {
         self.level.report(self.publisher.current().state.level())
     }
 
-    /// The refusal of a command that needs a higher level than the cluster has; `None` if it may be proposed. Without a
-    /// quorum the level is not known, and the command cannot be appended either.
+    /// Returns the rejection for a command that requires a higher level than the cluster has, or `None` if it may be
+    /// proposed. Also returns `None` without a quorum: the level is then unknown, but the command cannot be appended
+    /// either.
     pub(crate) async fn refusal_by_level(&self, command: &Command, deadline: Instant) -> Option<Receipt> {
-        // The level may have risen without this node having applied it yet.
+        // The level may have been raised by an entry that this node has not applied yet.
         let current = self.read_barrier(deadline).await.ok()?;
         let refusal = current.state.must_allow(command).err()?;
         Some(Receipt { index: current.applied_index, outcome: Err(refusal) })
     }
 
-    /// Returns whether the state of this node allows a command.
+    /// Returns whether the level of the local state allows `command`.
     pub(crate) fn allows(&self, command: &Command) -> bool {
         command.level() == Level::FIRST || self.publisher.current().state.must_allow(command).is_ok()
     }

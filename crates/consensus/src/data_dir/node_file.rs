@@ -1,18 +1,18 @@
-//! The owner of a data directory: the file `node` in it.
+//! Data directory ownership, recorded in the marker file `node`.
 //!
-//! A node that has voted must not vote again under its id without its log, and what it has acknowledged must be there.
-//! So the first start leaves this file beside log and state, after both were made and before Raft starts, and every
-//! later start demands that both are there.
+//! A node that has voted must not vote again under the same ID without its log, and must still have everything it
+//! acknowledged. The first start therefore writes the marker after creating the log and state and before starting Raft,
+//! and every later start requires both to be present.
 //!
-//! The file also holds an id that is drawn for the directory, and the membership holds it too. Every call between peers
-//! names the directory that is meant, and a node with another one refuses. So an empty disk under an old id neither
-//! votes nor answers.
+//! The marker also holds a random directory ID, which is recorded in the membership too. Every peer request names the
+//! directory it is addressed to, and a node with a different directory rejects it. An empty disk under an old node ID
+//! therefore neither votes nor responds.
 //!
-//! A directory that was put back from an older copy has its id, its log and its state, and lacks what the node has
-//! acknowledged since the copy was made. So the file also counts the starts: see `boots`.
+//! A directory restored from an older copy has the right ID, a log and a state, but lacks whatever the node
+//! acknowledged after the copy was taken. To detect this, the marker also counts boots.
 //!
-//! The file names the highest level of anything in the directory, see [`Level`]. So a program that does not know the
-//! level says so before it opens the rest.
+//! Finally, the marker records the highest [`Level`] of any data in the directory, so that a binary that does not
+//! support that level can report it before opening anything else.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
@@ -33,19 +33,19 @@ const MARKER: &str = "node";
 const LOG: &str = "log";
 const STATE: &str = "state";
 const INCOMING: &str = "incoming";
-/// The audit trail, which `audit` keeps. The other nodes have a copy of it.
+/// The audit trail, managed by the `audit` crate. The other nodes hold copies of it.
 const AUDIT: &str = "audit";
 const LOG_EXTENSION: &str = "log";
 const ASIDE_PREFIX: &str = "aside-";
-/// The first line of the file: its type, and the version of its format.
+/// The marker's first line: file type and format version.
 const FORMAT: &str = "conclave node 2";
-/// The format without boots.
+/// The original format, without boots.
 const FIRST_FORMAT: &str = "conclave node 1";
-/// The format of data above the first level. Releases before levels refuse it, and read the others.
+/// The format for data above the first level. Releases that predate levels reject it but can read the other formats.
 const LEVEL_FORMAT: &str = "conclave node 3";
-/// The beginning of its second line. Each later format keeps this line, so that every release can name the level.
+/// Prefix of the second line. All future formats must keep this line, so that any release can report the level.
 const LEVEL_LINE: &str = "level ";
-/// Bytes of the file, generously.
+/// A generous limit on the marker's size.
 const MARKER_BYTES: u64 = 4_096;
 
 const STEPS: &str = "To go on with this machine: make the directory of a node with a new id with `conclave operator \
@@ -53,111 +53,58 @@ const STEPS: &str = "To go on with this machine: make the directory of a node wi
                      cluster add-node`; and take the old id out with `conclave cluster remove-node`. \
                      \"Replace a node\" in deploy/README.md has each step";
 
-/// A data directory that this node must not use.
+/// Why this node must not use a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// The data has a level that this program does not know.
+    /// This binary does not support the level of the data.
     #[error(transparent)]
     Level(#[from] UnknownLevel),
-    /// The directory belongs to another node.
     #[error(
         "{} belongs to node {found} of cluster {cluster}; a node with another id sets what lies there aside with \
          `conclave server --rejoin`",
         dir.display()
     )]
-    Foreign {
-        /// The directory.
-        dir: PathBuf,
-        /// The node that it belongs to.
-        found: NodeId,
-        /// Of which cluster.
-        cluster: ClusterId,
-    },
-    /// The node has had data here, and part of it is gone.
+    Foreign { dir: PathBuf, found: NodeId, cluster: ClusterId },
+    /// The node has run here before, but its log or state is missing.
     #[error(
         "node {node} has had data in {}, and its {part} is gone; a node that has lost its log or its state must not \
          vote again under its id. {STEPS}",
         dir.display()
     )]
-    Lost {
-        /// The directory.
-        dir: PathBuf,
-        /// The node that it belongs to.
-        node: NodeId,
-        /// The part that is gone.
-        part: &'static str,
-    },
-    /// The directory is an older copy of what the node had.
+    Lost { dir: PathBuf, node: NodeId, part: &'static str },
+    /// The directory was rolled back to an older copy.
     #[error(
         "the data directory {} is an older copy of what node {node} had: the cluster knows of a later state, and what \
          the node has acknowledged or voted since may be missing here. {STEPS}",
         dir.display()
     )]
-    OlderCopy {
-        /// The directory.
-        dir: PathBuf,
-        /// The node that it belongs to.
-        node: NodeId,
-    },
-    /// The cluster was founded anew from a backup, without the node.
+    OlderCopy { dir: PathBuf, node: NodeId },
+    /// The cluster was restored from a backup without this node.
     #[error("the cluster went on without this node ({life}). Its data stays in {}. {STEPS}", dir.display())]
-    Superseded {
-        /// The directory.
-        dir: PathBuf,
-        /// The life of the cluster that has begun.
-        life: NextLife,
-    },
-    /// A command was cut off while it made the directory.
+    Superseded { dir: PathBuf, life: NextLife },
+    /// A command was interrupted while creating the directory.
     #[error("{} is half made, since `conclave restore` was cut off: give the command again", .0.display())]
     HalfMade(PathBuf),
-    /// The node has its data here, so there is nothing to set aside.
+    /// The node's own data is intact, so there is nothing to set aside.
     #[error(
         "node {node} has its data in {}. If `--rejoin` was given before, it is done: start the node without it. Only a \
          node that has lost its data begins anew, and under a new id. {STEPS}",
         dir.display()
     )]
-    HasData {
-        /// The directory.
-        dir: PathBuf,
-        /// The node that the directory belongs to.
-        node: NodeId,
-    },
-    /// Only a node with a new id may rejoin.
+    HasData { dir: PathBuf, node: NodeId },
+    /// Rejoining requires a new node ID.
     #[error("{} has belonged to node {node}, and that id is not used again. {STEPS}", dir.display())]
-    IdUsed {
-        /// The directory that belonged to it.
-        dir: PathBuf,
-        /// The id.
-        node: NodeId,
-    },
-    /// The directory holds data, and no file names the node that the data belongs to.
+    IdUsed { dir: PathBuf, node: NodeId },
+    /// The directory contains data but no marker.
     #[error("{} holds data, and no file `node` says whose; move it away by hand, and keep it", dir.display())]
-    Unknown {
-        /// The directory.
-        dir: PathBuf,
-    },
-    /// The file is not one, or is of a version that this program does not know.
+    Unknown { dir: PathBuf },
+    /// The marker is corrupt or has an unsupported format.
     #[error("{} is damaged, or of another version", path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-    },
-    /// A running server has it.
+    Damaged { path: PathBuf },
     #[error("{} is in use by a running server", dir.display())]
-    InUse {
-        /// The directory.
-        dir: PathBuf,
-    },
-    /// A file operation failed.
+    InUse { dir: PathBuf },
     #[error("cannot {what} {}", path.display())]
-    Io {
-        /// The operation that failed.
-        what: &'static str,
-        /// On what.
-        path: PathBuf,
-        /// The error of the system.
-        source: io::Error,
-    },
+    Io { what: &'static str, path: PathBuf, source: io::Error },
 }
 
 fn failed<'a>(what: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> DataDirError + 'a {
@@ -170,17 +117,17 @@ fn draw<const N: usize>() -> io::Result<[u8; N]> {
     Ok(drawn)
 }
 
-/// The content of the file.
+/// The contents of the `node` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Marker {
     cluster: ClusterId,
     node: NodeId,
     data: DataId,
-    /// Absent in a file of the first format, which did not count starts.
+    /// Absent in the first format, which did not count boots.
     boots: Option<Boots>,
-    /// Present if the directory is not started again.
+    /// Set if the directory must never be started again.
     condemned: Option<Condemned>,
-    /// The highest level of anything in the directory.
+    /// The highest level of any data in the directory.
     level: Level,
 }
 
@@ -228,7 +175,7 @@ impl Marker {
         Self::decode(&text).map(Some).ok_or_else(|| DataDirError::Damaged { path: dir.join(MARKER) })
     }
 
-    /// Writes the file, durable on return.
+    /// Writes the marker atomically and durably.
     fn write(&self, dir: &Path) -> Result<(), DataDirError> {
         let (path, new) = (dir.join(MARKER), dir.join("node.new"));
         let write = || {
@@ -242,7 +189,7 @@ impl Marker {
     }
 }
 
-/// The text of the file; empty if it cannot be one, and `None` if there is no file.
+/// Reads the marker's text. Returns `None` if the file is missing, and an empty string if it is too large or not UTF-8.
 fn read_text(dir: &Path) -> Result<Option<String>, DataDirError> {
     let path = dir.join(MARKER);
     let length = match fs::metadata(&path) {
@@ -254,29 +201,25 @@ fn read_text(dir: &Path) -> Result<Option<String>, DataDirError> {
     Ok(Some(String::from_utf8(bytes).unwrap_or_default()))
 }
 
-/// The highest level of anything in a data directory, whichever release has written it; `None` for a directory without
-/// data.
-///
-/// # Errors
-/// The file that names the level cannot be read.
+/// Returns the highest level of any data in `dir`, whichever release wrote it, or `None` if the directory has no data.
 pub fn level_of_data(dir: &Path) -> Result<Option<Level>, DataDirError> {
     let Some(text) = read_text(dir)? else { return Ok(None) };
     let level = text.lines().nth(1).and_then(|line| line.strip_prefix(LEVEL_LINE)?.parse().ok());
     Ok(Some(level.map_or(Level::FIRST, Level)))
 }
 
-/// Refuses a data directory of a level that the program does not know.
+/// Rejects a data directory whose level this binary does not support.
 pub(crate) fn must_know_level(dir: &Path, known: Levels) -> Result<(), DataDirError> {
     Ok(known.must_have(level_of_data(dir)?.unwrap_or(Level::FIRST))?)
 }
 
-/// Refuses a directory that a command has left half made.
+/// Rejects a directory left incomplete by an interrupted command.
 pub(crate) fn must_be_whole(dir: &Path) -> Result<(), DataDirError> {
     let is_whole = !is_half_made(dir).map_err(failed("read", dir))?;
     if is_whole { Ok(()) } else { Err(DataDirError::HalfMade(dir.to_owned())) }
 }
 
-/// The owner of a directory, as a start has found it.
+/// A node's claim to a data directory, checked at startup.
 pub(crate) struct Claim {
     dir: PathBuf,
     cluster: ClusterId,
@@ -285,7 +228,7 @@ pub(crate) struct Claim {
 }
 
 impl Claim {
-    /// Looks whether a node may use a directory, before anything in it is opened or made.
+    /// Checks that the node may use `dir`. Call this before opening or creating anything in it.
     pub(crate) fn check(dir: &Path, cluster: ClusterId, node: NodeId) -> Result<Self, DataDirError> {
         let known = Marker::read(dir)?;
         if let Some(marker) = &known {
@@ -307,8 +250,8 @@ impl Claim {
         Ok(Self { dir: dir.to_owned(), cluster, node, known })
     }
 
-    /// Settles whose the directory is, once log and state are there, and counts this start; durable on return.
-    /// `holds_data` says whether anything is in them: the first start leaves the file before it writes there.
+    /// Durably records the directory's owner and this boot. Call this once the log and state exist. `holds_data` says
+    /// whether they contain anything; a first start writes the marker before it writes to them.
     pub(crate) fn settle(self, holds_data: bool) -> Result<DataDir, DataDirError> {
         let marker = match self.known {
             Some(marker) => marker,
@@ -325,11 +268,11 @@ impl Claim {
     }
 }
 
-/// The directory of a node that runs, and what it says of itself.
+/// The data directory of a running node, with its marker.
 pub(crate) struct DataDir {
     dir: PathBuf,
     marker: Marker,
-    /// The level of the state, as it was noted last.
+    /// The most recently recorded level of the state.
     level: Level,
 }
 
@@ -338,12 +281,12 @@ impl DataDir {
         self.marker.data
     }
 
-    /// The boots to report: all since one that the state is known to hold.
+    /// Returns the boots to report to peers, starting from one known to be in the replicated state.
     pub(crate) fn boots(&self) -> Option<&Boots> {
         self.marker.boots.as_ref()
     }
 
-    /// Counts a boot; durable on return.
+    /// Durably records a new boot.
     pub(crate) fn raise(&mut self) -> Result<(), DataDirError> {
         let nonce = u64::from_be_bytes(draw().map_err(failed("draw a nonce for", &self.dir))?);
         let boots = match self.marker.boots.clone() {
@@ -356,7 +299,7 @@ impl DataDir {
         self.write(Marker { boots, ..self.marker.clone() })
     }
 
-    /// Takes notice that the state holds a boot of this directory: what came before it need not be reported any more.
+    /// Records that `boot` is in the replicated state, so earlier boots no longer need to be reported.
     pub(crate) fn registered(&mut self, boot: Boot) -> Result<(), DataDirError> {
         let mut boots = self.marker.boots.clone();
         if boots.as_mut().is_some_and(|boots| boots.forget_before(boot)) {
@@ -365,21 +308,21 @@ impl DataDir {
         Ok(())
     }
 
-    /// The highest level of anything in the directory.
+    /// Returns the highest level of any data in the directory.
     pub(crate) fn level(&self) -> Level {
         self.marker.level
     }
 
-    /// Takes notice of the level that is written from now on; durable on return. After a fall, the files still hold
-    /// what was written before it.
+    /// Durably records the level of future writes. A downgrade does not lower the marker's level, because the files
+    /// still contain data written before it.
     pub(crate) fn note_level(&mut self, level: Level) -> Result<(), DataDirError> {
         self.level = level;
         self.write_level(level.max(self.marker.level))
     }
 
-    /// Takes notice that nothing is left which was written at a higher level than that.
+    /// Records that no data written above `level` remains.
     pub(crate) fn is_free_above(&mut self, level: Level) -> Result<(), DataDirError> {
-        // The level may have risen meanwhile.
+        // The level may have been raised in the meantime.
         self.write_level(level.max(self.level))
     }
 
@@ -387,12 +330,12 @@ impl DataDir {
         if level == self.marker.level { Ok(()) } else { self.write(Marker { level, ..self.marker.clone() }) }
     }
 
-    /// Writes down that the directory is not started again under its id.
+    /// Records that the directory must never start again under its node ID.
     pub(crate) fn condemn(&mut self, why: Condemned) -> Result<(), DataDirError> {
         self.write(Marker { condemned: Some(why), ..self.marker.clone() })
     }
 
-    /// The message for an operator who starts this directory while it is condemned.
+    /// Returns the error shown to an operator who tries to start this tombstoned directory.
     pub(crate) fn refusal(&self, why: Condemned) -> DataDirError {
         why.refusal(&self.dir, self.marker.node)
     }
@@ -404,24 +347,23 @@ impl DataDir {
     }
 }
 
-/// Looks whether a node may start with a data directory, as its start does before it opens anything. Nothing is
-/// changed.
+/// Runs the startup checks on a data directory without modifying it.
 ///
 /// # Errors
-/// The error that the start would end with.
+/// Returns the error that startup would fail with.
 pub fn check_data_dir(dir: &Path, cluster: ClusterId, node: NodeId, known: Levels) -> Result<(), DataDirError> {
     must_be_whole(dir)?;
     must_know_level(dir, known)?;
     Claim::check(dir, cluster, node).map(drop)
 }
 
-/// Moves a node's log, state and audit trail into a directory `aside-STAMP` beside them, so that a node with a new id
-/// can begin there. Other files, such as a keyring, stay. Answers where it all lies; `None` when there was nothing that
-/// is known to be a node's.
+/// Moves a node's log, state and audit trail into the subdirectory `aside-STAMP`, so that a node with a new ID can
+/// start in `dir`. Other files, such as the keyring, stay in place. Returns the subdirectory, or `None` if `dir` has no
+/// marker.
 ///
 /// # Errors
-/// When the directory, or one that was set aside in it earlier, belonged to `node` itself, or when a running server has
-/// it. Nothing is changed then.
+/// Fails without changing anything if `dir` or a directory set aside earlier belonged to `node` itself, or if a running
+/// server is using it.
 pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf>, DataDirError> {
     let used = |dir: &Path| DataDirError::IdUsed { dir: dir.to_owned(), node };
     for earlier in earlier(dir)? {
@@ -436,13 +378,13 @@ pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf
             return Err(if is_whole { DataDirError::HasData { dir: dir.to_owned(), node } } else { used(dir) });
         }
         Some(_) => {}
-        // Nothing, or a first start that was cut off. The next one takes that, if there is no data in it.
+        // Empty, or an interrupted first start. The next start reuses the directory if it contains no data.
         None => return Ok(None),
     }
     let _lock = lock(dir)?;
     let aside = dir.join(format!("{ASIDE_PREFIX}{stamp}"));
     DirBuilder::new().mode(0o700).create(&aside).map_err(failed("make", &aside))?;
-    // The marker goes last: until then the directory is known to lack something.
+    // Move the marker last, so that an interrupted move is detected as missing data.
     for part in parts.into_iter().chain([MARKER]) {
         let (from, to) = (dir.join(part), aside.join(part));
         fs::rename(&from, &to).and_then(|()| sync(&aside)).map_err(failed("move", &from))?;
@@ -451,7 +393,7 @@ pub fn set_aside(dir: &Path, node: NodeId, stamp: &str) -> Result<Option<PathBuf
     Ok(Some(aside))
 }
 
-/// The directories that were set aside earlier.
+/// Lists the directories that were set aside earlier.
 pub(crate) fn earlier(dir: &Path) -> Result<Vec<PathBuf>, DataDirError> {
     let mut found = Vec::new();
     let entries = match fs::read_dir(dir) {
@@ -468,7 +410,7 @@ pub(crate) fn earlier(dir: &Path) -> Result<Vec<PathBuf>, DataDirError> {
     Ok(found)
 }
 
-/// Takes the log's lock, which a running server holds.
+/// Acquires the log lock, which a running server holds.
 fn lock(dir: &Path) -> Result<Option<File>, DataDirError> {
     let log = dir.join(LOG);
     if !log.exists() {
@@ -508,7 +450,7 @@ mod tests {
 
     const CLUSTER: ClusterId = ClusterId([7; 16]);
 
-    /// A directory in which node 3 has run.
+    /// Creates a directory in which node 3 has run.
     fn used() -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         let claim = Claim::check(dir.path(), CLUSTER, NodeId(3)).unwrap();
@@ -639,7 +581,7 @@ mod tests {
             (opened.level(), level_of_data(dir.path()).unwrap().unwrap(), first_line().as_str()),
             (Level(3), Level(3), LEVEL_FORMAT)
         );
-        // The state has fallen, and the files hold what they held until they are written anew.
+        // After a downgrade, the files keep their level until they are rewritten.
         opened.note_level(Level(2)).unwrap();
         assert_eq!(opened.level(), Level(3));
         opened.is_free_above(Level::FIRST).unwrap();
@@ -718,7 +660,7 @@ mod tests {
         assert!(dir.path().join("keyring").exists());
         assert!(Claim::check(dir.path(), CLUSTER, NodeId(4)).is_ok());
         assert_eq!(set_aside(dir.path(), NodeId(5), "y").unwrap(), None);
-        // The directory that was set aside remembers its id.
+        // The directory that was set aside still records its node ID.
         assert!(matches!(set_aside(dir.path(), NodeId(3), "y"), Err(DataDirError::IdUsed { .. })));
     }
 
@@ -749,7 +691,7 @@ mod tests {
         let claim = || Claim::check(dir.path(), CLUSTER, NodeId(3)).unwrap();
         assert!(matches!(claim().settle(true), Err(DataDirError::Unknown { .. })));
         assert!(!dir.path().join(MARKER).exists());
-        // A first start that was cut off before it was settled left nothing in log and state.
+        // A first start that was interrupted before writing the marker leaves the log and state empty.
         claim().settle(false).unwrap();
     }
 

@@ -1,21 +1,22 @@
-//! Boots: the evidence that a data directory was put back from an older copy.
+//! Boot tracking: detects a data directory that was rolled back to an older copy.
 //!
-//! Each start of a node, and every five minutes that it runs, is a boot: a counter and a nonce in the file `node` of
-//! its directory, durable before any peer hears of it. Every call and every answer between peers carries the boots of
-//! its sender since one that the state holds (`conclave-boots`). The leader puts new ones into the state, and every
-//! node compares what it hears with the state and with what it has heard before. A comparison costs a look at a small
-//! map and no sync. A counter alone would not do: a copy that a supervisor starts again and again counts past the
-//! state, and only the nonces show that it is another line of starts. See [`state::Boots`].
+//! A node records a *boot* each time it starts, and every five minutes while it runs. A boot is a counter and a nonce
+//! in the data directory's `node` file, and is durable before any peer learns of it. Every peer request and response
+//! carries the sender's boots, starting from one that is in the replicated state (`conclave-boots`). The leader
+//! registers new boots in the state, and every node compares incoming reports with the state and with earlier reports.
+//! This costs one lookup in a small map and no sync. A counter alone is not enough: a copy that a supervisor restarts
+//! repeatedly counts past the registered value, and only the nonces show that its history has diverged. See
+//! [`state::Boots`].
 //!
-//! Both sides look. The receiver of a call is also told what the caller knows of it (`conclave-known`), so votes are
-//! refused without a leader, and a call that was overtaken on its way condemns nobody. What a peer says makes the node
-//! ask the voters (`standing`), since only the node itself knows for sure which boots it has reported. What its own
-//! replicated state holds against its directory, it believes.
+//! Both sides check. A request also carries what the caller knows about the receiver (`conclave-known`), so votes are
+//! rejected even without a leader, and a reordered request cannot cause a false positive. A peer's claim only makes the
+//! node poll the voters, because only the node itself knows for certain which boots it has reported. Evidence in its
+//! own replicated state is trusted directly.
 //!
-//! # What remains
-//! A copy that was made after the last boot and put back before the next one has the same boots. The leader notices the
-//! copy if its log is shorter than what the node has acknowledged to that leader in its term (`acknowledged`). A new
-//! leader does not.
+//! # Limitations
+//! A copy taken after the last boot and restored before the next one has the same boots. The leader detects such a copy
+//! if its log is shorter than what the node acknowledged to that leader in the current Raft term. A new leader does
+//! not.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -35,23 +36,23 @@ use crate::membership::eviction::Expelled;
 use crate::raft::state_machine::Publisher;
 use crate::replica::{Inner, Replica};
 
-/// The metadata with the sender's directory and boots.
+/// Metadata key for the sender's data directory ID and boots.
 pub(crate) const BOOTS_METADATA: &str = "conclave-boots";
-/// The metadata with what the sender knows of the receiver's directory.
+/// Metadata key for what the sender knows about the receiver's data directory.
 pub(crate) const KNOWN_METADATA: &str = "conclave-known";
 
-/// Time after which a running node raises the counter, so that a copy of a running node is noticed too.
+/// Interval at which a running node records a boot, so that copies of a running node are detected too.
 const RAISE_EVERY: Duration = Duration::from_secs(5 * 60);
-/// Pause between two looks for work, when nothing has woken the task.
+/// Poll interval of the background task when nothing wakes it.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Time for one report to be applied; the next look makes it again.
+/// Timeout for registering one report. The next poll retries.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The text of a line of boots: the first counter, then all nonces.
+/// Formats boots as the first counter followed by all nonces.
 pub(crate) fn boots_to_text(boots: &Boots) -> String {
     let mut text = boots.first().counter.to_string();
     for nonce in boots.nonces() {
-        // Writing to a string does not fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(text, " {nonce:016x}");
     }
     text
@@ -68,7 +69,7 @@ fn nonce_from_text(text: &str) -> Option<u64> {
     u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16)
 }
 
-/// A directory and its boots, as their owner reports them.
+/// A data directory ID and its boots, as reported by the owning node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Report {
     data: DataId,
@@ -88,7 +89,7 @@ impl fmt::Display for Report {
     }
 }
 
-/// A node's knowledge of the data directory of another node.
+/// What one node knows about another node's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Known {
     data: DataId,
@@ -109,7 +110,7 @@ impl Known {
         words.next().is_none().then_some(Self { data, boot, reverted })
     }
 
-    /// Returns whether `report` is that of an older copy of the directory.
+    /// Returns whether `report` comes from an older copy of the directory.
     fn condemns(&self, report: &Report) -> bool {
         self.data == report.data && (self.reverted || report.boots.contradicts(self.boot))
     }
@@ -128,11 +129,11 @@ impl From<&NodeBoot> for Known {
     }
 }
 
-/// This node's report, with its text.
+/// This node's report and its cached encoding.
 struct Own {
     report: Report,
     text: AsciiMetadataValue,
-    /// The words of peers that know all of it.
+    /// The `conclave-known` value sent by peers that are fully up to date.
     known: AsciiMetadataValue,
 }
 
@@ -145,20 +146,20 @@ impl Own {
     }
 }
 
-/// The reports that have come from other nodes since this node was started, and what these nodes are told.
+/// The reports received from peers since this node started, and what this node reports back about them.
 ///
-/// Both are sent with every call and seldom change, so their texts are kept.
+/// Both accompany every request and rarely change, so their encodings are cached.
 #[derive(Default)]
 struct Heard {
     reports: BTreeMap<NodeId, Report>,
-    /// The texts of the reports.
+    /// The encoded `reports`.
     texts: BTreeMap<NodeId, AsciiMetadataValue>,
     told: BTreeMap<NodeId, (Known, AsciiMetadataValue)>,
-    /// Data directories that lack entries which they have acknowledged to this node.
+    /// Data directories that are missing entries they acknowledged to this node.
     reverted: BTreeMap<NodeId, DataId>,
 }
 
-/// The boots of this node and of its peers.
+/// Tracks the boots of this node and its peers.
 pub(crate) struct BootRecords {
     this: NodeId,
     dir: Arc<Mutex<DataDir>>,
@@ -166,17 +167,17 @@ pub(crate) struct BootRecords {
     publisher: Publisher,
     heard: Mutex<Heard>,
     news: Notify,
-    /// Present once this directory was condemned on disk, or at least that was tried.
+    /// Set after the attempt to write this directory's tombstone, whether or not it succeeded.
     condemned: watch::Sender<Option<Condemned>>,
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // The values in the lock are replaced as a whole, so a panic leaves none of them half written.
+    // Poisoning is harmless: the guarded values are replaced as a whole, never left half written.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl BootRecords {
-    /// `None` for a directory that has not counted its start.
+    /// Returns `None` if the directory has not recorded a boot.
     pub(crate) fn new(this: NodeId, dir: Arc<Mutex<DataDir>>, publisher: Publisher) -> Option<Self> {
         let own = {
             let dir = lock(&dir);
@@ -193,7 +194,7 @@ impl BootRecords {
         })
     }
 
-    /// The boots that this node reports with each call and each answer.
+    /// Returns the encoded report that this node attaches to every request and response.
     pub(crate) fn own_text(&self) -> AsciiMetadataValue {
         self.own.load().text.clone()
     }
@@ -208,7 +209,7 @@ impl BootRecords {
         self.own.load().report.boots.last()
     }
 
-    /// This node's knowledge of a peer, as it tells the peer.
+    /// Returns the encoded `conclave-known` value to send to `node`.
     pub(crate) fn known_text(&self, node: NodeId) -> Option<AsciiMetadataValue> {
         let mut heard = lock(&self.heard);
         let known = self.known(node, &heard)?;
@@ -220,7 +221,7 @@ impl BootRecords {
         Some(text)
     }
 
-    /// The latest that is known of a node, by the state or by itself.
+    /// Returns the latest known boot of `node`, from the replicated state or from its own reports.
     fn known(&self, node: NodeId, heard: &Heard) -> Option<Known> {
         let applied = self.publisher.current().state.node_boot(node).map(|known| Known::from(&**known));
         let report = heard.reports.get(&node).filter(|report| !applied.is_some_and(|known| known.condemns(report)));
@@ -232,10 +233,10 @@ impl BootRecords {
         Some(Known { reverted: known.reverted || heard.reverted.get(&node) == Some(&known.data), ..known })
     }
 
-    /// Takes notice of what came with a call or an answer of `node`.
+    /// Checks and records the boot report in a request or response from `node`.
     ///
     /// # Errors
-    /// The answer to a node whose directory is an older copy.
+    /// Returns the status to send to the peer if its report is malformed or its directory is an older copy.
     pub(crate) fn hear(&self, node: NodeId, metadata: &MetadataMap) -> Result<(), Status> {
         let Some(text) = metadata.get(BOOTS_METADATA) else { return Ok(()) };
         let mut heard = lock(&self.heard);
@@ -245,7 +246,7 @@ impl BootRecords {
         let report = text.to_str().ok().and_then(Report::from_text);
         let report = report.ok_or_else(|| Status::invalid_argument("the sender's boots cannot be read"))?;
         self.judge(node, &report, &heard)?;
-        // A report that was overtaken on its way is still the sender's, and says nothing new.
+        // A reordered report is still valid but carries no new information.
         let is_later = heard.reports.get(&node).is_none_or(|r| r.boots.last().counter <= report.boots.last().counter);
         if is_later {
             heard.texts.insert(node, text.clone());
@@ -256,7 +257,7 @@ impl BootRecords {
         Ok(())
     }
 
-    /// Refuses the report of a directory that is an older copy, or not the node's.
+    /// Rejects a report from an older copy, or from a directory that does not belong to `node`.
     fn judge(&self, node: NodeId, report: &Report, heard: &Heard) -> Result<(), Status> {
         let applied = self.publisher.current().state.node_boot(node).map(|known| Known::from(&**known));
         if applied.is_some_and(|applied| applied.data != report.data) {
@@ -270,17 +271,17 @@ impl BootRecords {
         Ok(())
     }
 
-    /// The data directory that a node has reported.
+    /// Returns the data directory ID that `node` last reported.
     pub(crate) fn reported_data(&self, node: NodeId) -> Option<DataId> {
         lock(&self.heard).reports.get(&node).map(|report| report.data)
     }
 
-    /// Returns whether `node` may not be heard on a stream that was opened earlier.
+    /// Returns whether `node` is known to have been rolled back, in which case its open streams must be rejected too.
     pub(crate) fn is_reverted(&self, node: NodeId) -> bool {
         self.known(node, &lock(&self.heard)).is_some_and(|known| known.reverted)
     }
 
-    /// The log of a peer is shorter than what it has acknowledged to this node.
+    /// Records that a peer's log is missing entries it acknowledged to this node.
     pub(crate) fn found_reverted(&self, node: NodeId, data: DataId) {
         if lock(&self.heard).reverted.insert(node, data) != Some(data) {
             tracing::error!(%node, "a node's log lacks what it had acknowledged: its data directory was put back from an \
@@ -289,7 +290,7 @@ impl BootRecords {
         }
     }
 
-    /// Returns whether a peer's knowledge of this node's directory shows that it is an older copy.
+    /// Returns whether a peer's metadata shows that this node's directory is an older copy.
     pub(crate) fn is_told(&self, metadata: &MetadataMap) -> bool {
         let Some(text) = metadata.get(KNOWN_METADATA).filter(|text| **text != self.own.load().known) else {
             return false;
@@ -302,12 +303,12 @@ impl BootRecords {
         known.condemns(&self.own.load().report)
     }
 
-    /// Wakes the task that looks after this.
+    /// Wakes the background task.
     pub(crate) fn look(&self) {
         self.news.notify_one();
     }
 
-    /// Changes the directory's file and what is reported, in this order.
+    /// Updates the `node` file first, and only then the report sent to peers.
     fn write(&self, change: impl FnOnce(&mut DataDir) -> Result<(), DataDirError>) -> Result<(), DataDirError> {
         let mut dir = lock(&self.dir);
         change(&mut dir)?;
@@ -317,7 +318,7 @@ impl BootRecords {
         Ok(())
     }
 
-    /// The reports that the leader should put into the state, of members only.
+    /// Returns the commands that the leader should propose to register new reports. Non-members are ignored.
     fn due(&self, members: &[NodeId]) -> Vec<Command> {
         let mut heard = lock(&self.heard);
         heard.reports.retain(|node, _| members.contains(node));
@@ -353,8 +354,8 @@ fn older_copy(known: Known) -> Status {
 }
 
 impl Replica {
-    /// Resolves when this node has found that its data directory must not be used any more, with the error to end the
-    /// process with: the directory is an older copy of what it was, or the cluster was founded anew without the node.
+    /// Resolves when this node's data directory must never be used again, because it is an older copy or because the
+    /// cluster was restored from a backup without this node. Returns the error that the process should exit with.
     pub async fn condemned(&self) -> DataDirError {
         let mut condemned = self.inner.peers.boots.condemned.subscribe();
         let why = condemned.wait_for(Option::is_some).await.ok().and_then(|why| *why);
@@ -365,7 +366,7 @@ impl Replica {
     }
 }
 
-/// Looks after the boots until the replica is gone.
+/// Records and registers boots until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
     let Some(records) = inner.upgrade().map(|inner| inner.peers.clone()) else { return };
     let mut turns = Turns::default();
@@ -386,18 +387,18 @@ pub(crate) async fn run(inner: Weak<Inner>) {
     }
 }
 
-/// The memory between two looks.
+/// State carried between polls.
 #[derive(Default)]
 struct Turns {
     raised: Option<Timestamp>,
-    /// True if the directory's file could not be written last time.
+    /// Whether the last write of the `node` file failed.
     failing: bool,
 }
 
 impl Turns {
     fn is_due(&mut self, now: Timestamp) -> bool {
         let raised = *self.raised.get_or_insert(now);
-        // A clock that was set back must not stop the count.
+        // Keep counting even if the clock was set back.
         now.since(raised).max(raised.since(now)) >= RAISE_EVERY
     }
 }
@@ -441,7 +442,7 @@ impl Inner {
         }
     }
 
-    /// Puts new boots into the state. A report that fails is made again by the next look, or by the next leader.
+    /// Registers new boots in the replicated state. Failures are retried by the next poll or the next leader.
     async fn register_boots(&self) {
         let members: Vec<NodeId> = self.members().into_keys().collect();
         for command in self.peers.boots.due(&members) {
@@ -455,7 +456,7 @@ impl Inner {
         }
     }
 
-    /// Has this directory never be started again, if that is why the node has given up.
+    /// Writes a tombstone if the reason for the eviction means that this directory must never start again.
     async fn condemn(&self) {
         let why = match self.expelled() {
             Some(Expelled::OlderCopy) => Condemned::OlderCopy,

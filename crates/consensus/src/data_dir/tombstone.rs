@@ -1,4 +1,4 @@
-//! The mark of a data directory that is never started again under its id.
+//! Tombstones, which prevent a data directory from ever starting again under its node ID.
 
 use std::fmt;
 use std::path::Path;
@@ -7,21 +7,20 @@ use types::{NodeId, Timestamp};
 
 use crate::data_dir::node_file::DataDirError;
 
-/// The reason for the mark.
+/// Why a data directory must never be used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Condemned {
-    /// The cluster knows a later state of the directory.
+    /// The cluster has seen a later state of the directory.
     OlderCopy,
-    /// The cluster was founded anew without the node.
+    /// The cluster was restored from a backup without this node.
     Superseded(NextLife),
 }
 
-/// The life of a cluster that has begun without a node: see `state/src/founding.rs`.
+/// A cluster epoch that began with a restore and does not include this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NextLife {
-    /// The number of that life.
     pub epoch: u64,
-    /// Time of the founding.
+    /// When the cluster was restored.
     pub at: Timestamp,
 }
 
@@ -34,7 +33,7 @@ impl fmt::Display for NextLife {
 }
 
 impl Condemned {
-    /// The text of the mark, or of its absence.
+    /// Encodes a tombstone, or its absence, for the `node` file.
     pub(crate) fn to_text(mark: Option<Self>) -> String {
         match mark {
             None => "none".to_owned(),
@@ -43,7 +42,7 @@ impl Condemned {
         }
     }
 
-    /// Reads that text; the outer `None` is for another one.
+    /// Parses the output of [`Self::to_text`]. The outer `None` means that the text is invalid.
     #[expect(clippy::option_option, reason = "a text may say that there is no mark")]
     pub(crate) fn from_text(text: &str) -> Option<Option<Self>> {
         match text {
@@ -56,7 +55,7 @@ impl Condemned {
         Some(Some(Self::Superseded(life)))
     }
 
-    /// The message for an operator who starts the directory.
+    /// Returns the error shown to an operator who tries to start the directory.
     pub(crate) fn refusal(self, dir: &Path, node: NodeId) -> DataDirError {
         let dir = dir.to_owned();
         match self {

@@ -1,14 +1,16 @@
-//! Backups of the state, made while writes go on.
+//! Online backups of the replicated state.
 //!
-//! The node that is asked passes the read barrier first, so a backup has everything that was acknowledged before. A
-//! leader has a follower make it, the one that is least behind, since writes need the leader's time; only if none can,
-//! the leader does it itself. The state is taken at one log index, without a copy.
+//! The node that receives the request first passes the read barrier, so the backup contains every write acknowledged
+//! before the request. To keep the leader free for writes, a leader delegates the backup to its most up-to-date
+//! follower and creates it itself only if no follower can. The state is captured at a single log index without being
+//! copied.
 //!
-//! The node that makes a full backup for a schedule remembers its state for a while, and makes the increments to it.
-//! That costs the memory of the records that have changed since. A node that does not remember makes a full backup.
+//! A node that creates a scheduled full backup retains that state for a while as the base for incremental backups, at
+//! the cost of keeping the records that have since changed in memory. A node without the base creates a full backup
+//! instead.
 //!
-//! Pieces are made a few ahead of their reader, each on a thread that may block. A reader that takes nothing for a
-//! minute ends its backup: it would keep the state of that index in memory.
+//! Chunks are produced on blocking threads, a few ahead of the reader. A backup is aborted if its reader stalls for a
+//! minute, because it pins the captured state in memory.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -36,44 +38,40 @@ use crate::raft::type_config::SnapshotMeta;
 use crate::read::read_index::NoQuorum;
 use crate::replica::{Inner, Replica};
 
-/// Pieces that are made before the reader takes them.
+/// Number of chunks buffered ahead of the reader.
 const PIECES_AHEAD: usize = 4;
-/// Time for a follower to have the state and make the first piece.
+/// Timeout for a follower to reach the required index and produce the first chunk.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// A backup that was not made, or not to its end.
+/// Why a backup could not be started or completed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupFailed {
-    /// No quorum has confirmed what was acknowledged.
     #[error(transparent)]
     NoQuorum(#[from] NoQuorum),
-    /// Others are under way.
     #[error("the node makes {} backups already", limits::BACKUPS_AT_ONCE)]
     Busy,
-    /// The node that makes it has given up.
+    /// The node creating the backup aborted it.
     #[error("the backup has ended early: {0}")]
     Ended(String),
 }
 
-/// A full backup, and the node that has made it.
+/// Identifies a full backup by the node that created it and its log index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MadeBy {
-    /// The node.
     pub node: NodeId,
-    /// The log index of the backup.
     pub index: u64,
 }
 
-/// The part of a backup in a series of increments. The default is a full backup that stands alone.
+/// A backup's place in an incremental series. The default is a standalone full backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Series {
-    /// The full backup to which an increment is wanted.
+    /// The base of the requested incremental backup.
     pub since: Option<MadeBy>,
-    /// Time for which the next increment may be asked for.
+    /// How long to retain the base for the next incremental backup.
     pub remember: Duration,
 }
 
-/// The full backup that this node can make increments to, until a time.
+/// The full backup retained as the base for incremental backups, and when it expires.
 #[derive(Clone, Default)]
 pub(crate) struct Remembered(Arc<Mutex<Option<(FullBackup, Instant)>>>);
 
@@ -84,7 +82,7 @@ impl Remembered {
 
     fn keep(&self, full: FullBackup, time: Duration) {
         let Some(until) = Instant::now().checked_add(time).filter(|_| !time.is_zero()) else { return };
-        // A large state is dropped outside of the lock.
+        // Drop the previous state, which may be large, outside the lock.
         let _before = lock(&self.0).replace((full, until));
         let remembered = Arc::downgrade(&self.0);
         tasks::spawn(async move {
@@ -95,7 +93,7 @@ impl Remembered {
     }
 }
 
-/// A backup on its way: the file of [`storage::backup`] in pieces.
+/// A backup in progress, streamed as chunks of the backup file.
 pub struct Backup {
     maker: NodeId,
     secrets: u64,
@@ -109,22 +107,22 @@ impl fmt::Debug for Backup {
 }
 
 impl Backup {
-    /// The node that makes it.
+    /// Returns the node that is creating the backup.
     pub const fn maker(&self) -> NodeId {
         self.maker
     }
 
-    /// Number of the secrets in its state.
+    /// Returns the number of secrets in the backup.
     pub const fn secrets(&self) -> u64 {
         self.secrets
     }
 
-    /// The pieces. The file is whole if they end without an error.
+    /// Returns the chunks. The file is complete if the stream ends without an error.
     pub fn into_pieces(self) -> BoxStream<'static, Result<Bytes, BackupFailed>> {
         self.pieces
     }
 
-    /// The answer to a peer.
+    /// Converts the backup to a response stream for a peer.
     pub(crate) fn into_messages(self) -> impl Stream<Item = Result<pb::BackupResponse, Status>> + Send + 'static {
         let Self { secrets, pieces, .. } = self;
         pieces.map(move |piece| match piece {
@@ -135,10 +133,7 @@ impl Backup {
 }
 
 impl Replica {
-    /// Begins a backup that has every write acknowledged before this call.
-    ///
-    /// # Errors
-    /// [`BackupFailed`].
+    /// Starts a backup that contains every write acknowledged before this call.
     pub async fn backup(&self, series: Series, deadline: Instant) -> Result<Backup, BackupFailed> {
         let index = self.inner.read_barrier(deadline).await?.applied_index;
         let (maker, since) = series.since.map(|full| (full.node, full.index)).unzip();
@@ -156,17 +151,14 @@ impl Replica {
         self.inner.make_backup(request, deadline).await
     }
 
-    /// The keyring of the cluster, as this node's state or else its file has it. It blocks.
-    ///
-    /// # Errors
-    /// When it cannot be read.
+    /// Returns the cluster's keyring from the local state, falling back to the keyring file. May block.
     pub fn keyring(&self) -> io::Result<Keyring> {
         keyring_of(&self.inner.publisher.current().state, &*self.inner.custody)
     }
 }
 
 impl Inner {
-    /// Has a follower begin a backup.
+    /// Starts a backup on `follower`.
     async fn backup_of(&self, follower: NodeId, request: pb::BackupRequest) -> Result<Backup, BackupFailed> {
         let mut peer = self.peer_client(follower, Traffic::Backup).ok_or_else(|| ended("it is not a member"))?;
         let begin = async {
@@ -183,7 +175,7 @@ impl Inner {
         Ok(Backup { maker: follower, secrets, pieces: pieces.boxed() })
     }
 
-    /// Begins a backup of this node's own state, once that has reached the index.
+    /// Starts a backup of the local state once it has reached the requested index.
     pub(crate) async fn make_backup(
         &self,
         request: pb::BackupRequest,
@@ -223,11 +215,11 @@ fn keyring_of(state: &State, custody: &dyn Custody) -> io::Result<Keyring> {
     }
 }
 
-/// Makes pieces for as long as they are taken. A `None` follows the last one.
+/// Produces chunks for as long as the reader consumes them. Sends `None` after the last one.
 async fn make(mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static, made: mpsc::Sender<Option<Bytes>>) {
     loop {
         let next = tasks::blocking(move || (pieces.next(), pieces)).await;
-        // The reader sees that there is no end.
+        // The reader detects the missing end marker.
         let Ok((piece, rest)) = next else { return };
         pieces = rest;
         let is_over = piece.is_none();
@@ -239,7 +231,7 @@ async fn make(mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static, made: 
     }
 }
 
-/// The pieces of [`make`], with an error where they end too early.
+/// Streams the chunks from [`make`], yielding an error if the end marker is missing.
 fn taken(pieces: mpsc::Receiver<Option<Bytes>>) -> impl Stream<Item = Result<Bytes, BackupFailed>> + Send + 'static {
     stream::unfold(Some(pieces), |pieces| async move {
         let mut pieces = pieces?;
@@ -266,7 +258,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_reader_that_takes_nothing_ends_the_backup_and_is_told_so() {
         let (made, pieces) = mpsc::channel(PIECES_AHEAD);
-        // The call comes back although there is no end of pieces.
+        // The call returns even though the iterator is infinite.
         make(std::iter::repeat_with(|| vec![7]), made).await;
         let taken: Vec<_> = taken(pieces).collect().await;
         assert_eq!(taken.len(), PIECES_AHEAD + 1);
@@ -280,7 +272,7 @@ mod tests {
         let full = |index| FullBackup { index, state: State::default() };
         remembered.keep(full(7), minute);
         remembered.keep(full(7), 3 * minute);
-        // A backup that stands alone changes nothing.
+        // A standalone backup does not replace the base.
         remembered.keep(full(9), Duration::ZERO);
         tokio::time::sleep(2 * minute).await;
         assert!(remembered.at(7).is_some() && remembered.at(9).is_none());

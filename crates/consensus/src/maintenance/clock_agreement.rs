@@ -1,9 +1,10 @@
-//! The agreement of the nodes' wall clocks, for acts that cannot be undone.
+//! Wall clock agreement between nodes, required before irreversible operations.
 //!
-//! Log time will not do: one leader whose clock was ahead moves it for ever. So the leader compares its own clock with
-//! those of the other voters, again and again, and waits until a quorum has agreed with it in several checks in a row.
+//! Log time is unsuitable, because a single leader with a fast clock advances it permanently. Instead, the leader
+//! repeatedly compares its clock with those of the other voters and waits until a quorum agrees with it in several
+//! consecutive checks.
 //!
-//! What remains: a quorum of clocks that are wrong in the same way is believed, and a single node has only its own.
+//! Limitations: a quorum of clocks with the same error is trusted, and a single node has only its own clock.
 
 use std::time::Duration;
 
@@ -14,12 +15,13 @@ use types::{NodeId, Timestamp, limits};
 use crate::peer::client::PeerClient;
 use crate::replica::Inner;
 
-/// Time for a peer to tell its clock. A slower peer does not agree, since the time of its look is not known.
+/// Timeout for reading a peer's clock. A slower peer counts as disagreeing, because the time of its reading is too
+/// uncertain.
 const CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Checks in a row that have to agree.
+/// Number of consecutive checks that must agree.
 pub(crate) const CHECKS: u32 = 3;
 
-/// A peer's clock, between two looks at our own.
+/// A peer's clock reading, bracketed by two readings of the local clock.
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     before: Timestamp,
@@ -37,18 +39,18 @@ fn difference(a: Timestamp, b: Timestamp) -> Duration {
     a.since(b).max(b.since(a))
 }
 
-/// The earliest of the clocks that agree with our own, if they and our own are a quorum.
+/// Returns the earliest of the local time and the readings that agree with it, if together they form a quorum.
 fn agreed(own: Timestamp, readings: impl IntoIterator<Item = Reading>, quorum: usize) -> Option<Timestamp> {
     let agreeing: Vec<_> = readings.into_iter().filter(|reading| reading.agrees()).map(|r| r.peer).collect();
     (agreeing.len() + 1 >= quorum).then(|| agreeing.into_iter().fold(own, Timestamp::min))
 }
 
-/// Number of checks in a row in which the clocks have agreed.
+/// Counts consecutive checks in which the clocks agreed.
 #[derive(Debug, Default)]
 pub(crate) struct Agreement(u32);
 
 impl Agreement {
-    /// Takes the result of one more check; the agreed time once it has been [`CHECKS`] in a row.
+    /// Records the result of a check. Returns the agreed time after [`CHECKS`] consecutive successes.
     pub(crate) fn after(&mut self, checked: Option<Timestamp>) -> Option<Timestamp> {
         self.0 = if checked.is_some() { (self.0 + 1).min(CHECKS) } else { 0 };
         checked.filter(|_| self.0 == CHECKS)
@@ -56,7 +58,8 @@ impl Agreement {
 }
 
 impl Inner {
-    /// One check: the time upon which this node's clock and those of a quorum agree, if this node leads.
+    /// Runs one check. Returns the time that this node and a quorum agree on, or `None` if they disagree or this node
+    /// is not the leader.
     pub(crate) async fn agreed_time(&self) -> Option<Timestamp> {
         let voters = self.voters();
         if self.leader() != Some(self.id) || !voters.contains(&self.id) {

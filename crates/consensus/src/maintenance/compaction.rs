@@ -1,8 +1,9 @@
-//! The holdings of a node: from which log index on its files have entries, and under which barrier terms.
+//! Compaction, and reports of what a node still has on disk: the oldest log index and the barrier key terms in its
+//! files.
 //!
-//! What leaves the state stays in the log, in checkpoints and in the engine's files until they go by themselves, or
-//! until a *compaction*: the log goes on in a new file, a checkpoint is written into new files, and everything before
-//! it is purged and deleted.
+//! Data removed from the state remains in the log, in checkpoints and in the storage engine's files until it ages out
+//! or a *compaction* removes it. A compaction rolls the log to a new file, writes a checkpoint into new files, and
+//! purges and deletes everything older.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,45 +21,45 @@ use crate::raft::checkpoint::CheckpointError;
 use crate::replica::{Inner, Replica};
 use crate::status::PeerError;
 
-/// Time for a compaction of one node.
+/// Timeout for compacting one node.
 const COMPACTION_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time for a peer to report its holdings: it reads its log, and may have to end a checkpoint first.
+/// Timeout for a peer's report. The peer has to read its log and may have to finish a checkpoint first.
 const HOLDINGS_TIMEOUT: Duration = Duration::from_secs(30);
-/// Pause between two looks whether files are gone.
+/// How often to check whether the old files have been deleted.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// The log index and the terms in the files of one node.
+/// The log indexes and barrier key terms present in one node's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Holdings {
-    /// The last entry in its state.
+    /// The last applied log index.
     pub applied: u64,
-    /// The index before which no entry is in a file of the log.
+    /// No log file contains an entry before this index.
     pub log_from: u64,
-    /// The last entry that was purged; those up to it are never read again. 0 while none was.
+    /// The last purged index, or 0 if none. Entries up to this one are never read again.
     pub purged: u64,
-    /// The log index of the oldest state that anything in the files of the checkpoints is from.
+    /// The log index of the oldest state that any data in the checkpoint files comes from.
     pub state_from: u64,
-    /// The barrier term that it seals under.
+    /// The barrier key term used for new data.
     pub active_term: u32,
-    /// The oldest term that something is sealed under which it may have to open.
+    /// The oldest barrier key term that the node may still need for decryption.
     pub oldest_term: u32,
-    /// Records that it has sealed under the active term.
+    /// Number of records that the node has encrypted under the active term.
     pub sealed_records: u64,
-    /// True if the node is receiving a snapshot, of whatever age.
+    /// Whether the node is receiving a snapshot, which may be of any age.
     pub is_receiving: bool,
-    /// Directories that were set aside when a node began anew; they are not searched.
+    /// Number of directories set aside by a rejoin. Their contents are not inspected.
     pub set_aside: u32,
 }
 
 impl Holdings {
-    /// Returns whether nothing that left the state with the entry at `index` is in a file of the node.
+    /// Returns whether the node's files are free of the data that the entry at `index` removed from the state.
     pub fn is_free_of(&self, index: u64) -> bool {
         self.log_from > index && self.state_from >= index && !self.is_receiving && self.set_aside == 0
     }
 }
 
 impl Replica {
-    /// The holdings of every member, by id, or the reason why they are not known.
+    /// Returns each member's report, or the reason why it is unavailable.
     pub async fn holdings(&self) -> BTreeMap<NodeId, Result<Holdings, String>> {
         let asked = self.members().into_keys().map(|id| async move {
             let said = if id == self.id() {
@@ -79,10 +80,6 @@ impl Replica {
         Ok(holdings_from(&said))
     }
 
-    /// Compacts one member.
-    ///
-    /// # Errors
-    /// What the member says, or that it does not answer.
     pub async fn compact(&self, id: NodeId) -> Result<(), String> {
         if id == self.id() {
             return self.inner.compact().await.map_err(|error| error.to_string());
@@ -93,7 +90,7 @@ impl Replica {
         asked.map(|_| ()).map_err(|error| error.to_string())
     }
 
-    /// Compacts every member, this node last; what came of it on each.
+    /// Compacts every member, this node last, and returns the result for each.
     pub async fn compact_all(&self) -> BTreeMap<NodeId, Result<(), String>> {
         let others = self.members().into_keys().filter(|id| *id != self.id());
         let others = others.map(|id| async move { (id, self.compact(id).await) });
@@ -110,7 +107,7 @@ impl Inner {
         let (applied, barrier) = (self.publisher.current().applied_index, self.barrier.clone());
         let custody = self.custody.clone();
         let looked = tasks::blocking(move || {
-            // First of all: what is sealed later is under this term or a newer one.
+            // Read this first: anything encrypted later uses this term or a newer one.
             let active_term = barrier.active_term();
             let StateHoldings { oldest_term, from } = checkpoints.holdings();
             let of_log = oldest_term_of(&*log)?.unwrap_or(active_term);
@@ -131,7 +128,7 @@ impl Inner {
         looked.await.map_err(io::Error::other)?
     }
 
-    /// Has the node's files hold nothing that had left the state when this was called.
+    /// Erases from the node's files all data that was removed from the state before this call.
     pub(crate) async fn compact(&self) -> Result<(), CompactionError> {
         let _one = self.compacting.try_lock().map_err(|_| CompactionError::UnderWay)?;
         let compacted = tokio::time::timeout(COMPACTION_TIMEOUT, self.compact_alone()).await;
@@ -141,10 +138,10 @@ impl Inner {
     async fn compact_alone(&self) -> Result<(), CompactionError> {
         let log = self.log.clone();
         let last = || self.log.state().last.map_or(0, |last| last.index);
-        // Entries that are appended from here on may be in another file than the ones that have to go.
+        // Entries appended from now on may land in a different file from those that must be deleted.
         let must_go = last();
         tasks::blocking(move || log.roll()).await.map_err(io::Error::other).flatten()?;
-        // The file goes as a whole, so the checkpoint has to hold what came into it meanwhile, too.
+        // The old file is deleted as a whole, so the checkpoint must also cover entries appended to it in the meantime.
         self.publisher.applied_at_least(last()).await.ok_or(CheckpointError::Stopping)?;
         let checkpoint = self.checkpoint_now().await?;
         self.checkpoints.rewrite().await?;
@@ -160,7 +157,7 @@ impl Inner {
     }
 }
 
-/// Files that still hold what they held before.
+/// Why a compaction did not complete. Old data may still be on disk.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CompactionError {
     #[error("a compaction is under way")]
@@ -173,7 +170,7 @@ pub(crate) enum CompactionError {
     Io(#[from] io::Error),
 }
 
-/// The oldest term that an entry of the log is sealed under which may be read again.
+/// Returns the oldest barrier key term among the log entries that may still be read.
 fn oldest_term_of(log: &dyn LogStore) -> io::Result<Option<u32>> {
     let mut oldest = None;
     let state = log.state();
@@ -181,7 +178,7 @@ fn oldest_term_of(log: &dyn LogStore) -> io::Result<Option<u32>> {
         (state.purged.map_or(0, |purged| purged.index + 1), state.last.map_or(0, |last| last.index + 1));
     while next < end {
         let entries = log.read(next..end, limits::APPEND_BYTES)?;
-        // The entries were purged meanwhile, so they are not read again.
+        // The remaining entries were purged in the meantime and will not be read again.
         let Some(last) = entries.last() else { break };
         next = last.id.index + 1;
         let terms = entries.iter().filter(|entry| entry.payload != Payload::Blank);
@@ -191,7 +188,7 @@ fn oldest_term_of(log: &dyn LogStore) -> io::Result<Option<u32>> {
     Ok(oldest)
 }
 
-/// Other directories that were set aside.
+/// Counts the directories that were set aside by a rejoin.
 fn set_aside(incoming: &Path) -> io::Result<u32> {
     let Some(dir) = incoming.parent() else { return Ok(0) };
     let earlier = node_file::earlier(dir).map_err(io::Error::other)?;

@@ -1,7 +1,8 @@
-//! The end of what the state remembers for a while, proposed by the leader: see [`state::Forget`].
+//! Garbage collection of records that the state retains only temporarily, proposed by the leader. See
+//! [`state::Forget`].
 //!
-//! A result is needed for as long as its proposer may try again. A node measures that time itself: results that were
-//! there at its last look are old enough at the next one, whatever any clock says.
+//! A proposal's result is needed for as long as its proposer may retry. Each node measures that time locally: results
+//! that existed at the previous poll are old enough at the next one, regardless of any wall clock.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -11,16 +12,16 @@ use types::limits;
 
 use crate::replica::Inner;
 
-/// Pause between two looks; longer than any proposer tries.
+/// Interval between polls. Must exceed the time for which a proposer retries.
 const LOOK_EVERY: Duration = Duration::from_mins(1);
 const _: () = assert!(LOOK_EVERY.as_secs() > limits::REQUEST_DEADLINE.as_secs());
-/// Pause between two commands while there is more.
+/// Delay between commands while more remains to be collected.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Level from which on the command exists.
+/// The first level that supports the command.
 const FORGETFUL: Level = Level(2);
 
-/// Looks until the replica is gone.
+/// Collects garbage periodically until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
     let mut last_look = 0;
     loop {
@@ -36,8 +37,8 @@ pub(crate) async fn run(inner: Weak<Inner>) {
 }
 
 impl Inner {
-    /// Has the results up to a log index forgotten, and secrets that are gone for too long. Nothing happens on a node
-    /// that does not lead.
+    /// Drops proposal results up to `results_through`, and the records of secrets that were removed long enough ago.
+    /// Does nothing unless this node is the leader.
     pub(crate) async fn forget(&self, results_through: u64) {
         while self.leader() == Some(self.id) {
             let published = self.publisher.current();

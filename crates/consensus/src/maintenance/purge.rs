@@ -1,14 +1,14 @@
-//! The purge of deleted secrets, keys and accounts whose windows are over, planned on the state and proposed by the
-//! leader.
+//! Purges deleted secrets, keys and accounts whose recovery windows have expired. The leader plans each purge from the
+//! state and proposes it.
 //!
-//! Log time would not do, since one leader with a wrong clock moves it for ever. The time comes from the clocks of a
-//! quorum (`clocks`) and, when the command is appended, from the clock of the leader that appends it; `apply` compares
-//! every secret, every key and every account with both.
+//! Log time is unsuitable, because a single leader with a wrong clock advances it permanently. The cutoff comes from
+//! the clocks of a quorum, and the command is also timestamped by the leader that appends it. `apply` checks every
+//! secret, key and account against both times.
 //!
-//! Nothing but the count of checks is kept between two turns, so a new leader goes on where the last one stopped.
+//! Only the count of clock checks is carried between passes, so a new leader resumes where the previous one stopped.
 //!
-//! What remains: the end of a window is written in log time. A leader whose clock was ahead makes the windows that are
-//! set from then on longer, never shorter.
+//! Limitation: the expiry of a window is stored in log time. After a leader with a fast clock, newly set windows are
+//! longer than requested, but never shorter.
 
 use std::collections::BTreeSet;
 use std::sync::Weak;
@@ -21,33 +21,34 @@ use crate::maintenance::clock_agreement::Agreement;
 use crate::replica::{Inner, Replica};
 use crate::write::propose::ProposeError;
 
-/// Pause between two looks of the leader for windows that have ended.
+/// How often the leader checks for expired windows.
 const LOOK_EVERY: Duration = Duration::from_secs(20);
-/// Pause between two commands while more is due. With the size of a command it bounds how much of the log and of the
-/// processors a purge takes.
+/// Delay between commands while more is due. Together with the command size, this bounds the log bandwidth and CPU that
+/// a purge uses.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A secret or a key that a purge has ended, as it was before.
+/// A purged secret or key, as it was before the purge.
 #[derive(Clone, Copy, Debug)]
 pub enum Purged<'a> {
-    /// A secret with all versions.
+    /// A secret with all its versions.
     Secret(&'a Secret),
-    /// A key with all material.
+    /// A key with all its key material.
     Key(&'a EncryptionKey),
 }
 
-/// Takes what this node has purged as the leader. It must not block.
+/// Callback for each object that this node purges as the leader. Must not block.
 pub(crate) type Witness = Box<dyn Fn(Purged<'_>) + Send + Sync>;
 
 impl Replica {
-    /// Tells of every secret and key that this node purges as the leader, those of closed accounts excepted.
+    /// Registers a callback for every secret and key that this node purges as the leader, except those of closed
+    /// accounts.
     pub fn witness_purges(&self, witness: impl Fn(Purged<'_>) + Send + Sync + 'static) {
-        // There is one service in a node.
+        // A node has only one service, so this is set once.
         let _first = self.inner.purge_witness.set(Box::new(witness));
     }
 }
 
-/// Looks until the replica is gone.
+/// Runs purges periodically until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
     let (mut agreement, mut pause) = (Agreement::default(), LOOK_EVERY);
     loop {
@@ -60,7 +61,7 @@ pub(crate) async fn run(inner: Weak<Inner>) {
     }
 }
 
-/// The objects of the next commands: secrets, keys and an account.
+/// The secrets, keys and account to purge next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Due {
     pub(crate) secrets: Vec<SecretUid>,
@@ -77,15 +78,15 @@ impl Due {
 
 pub(crate) fn plan(state: &State, now: Timestamp) -> Due {
     let secrets = state.due(now).take(limits::PURGED_PER_COMMAND).collect();
-    // First those that are gone but for grants: a command ends so many of them and no more.
+    // Start with keys of which only grants remain, since one command removes a limited number of grants.
     let keys = state.gone_keys_with_grants().chain(state.keys_due(now));
     let keys = keys.take(limits::KEYS_PURGED_PER_COMMAND).collect();
     Due { secrets, keys, account: state.accounts_due(now).next() }
 }
 
 impl Inner {
-    /// One turn, which does nothing on a node that does not lead. Returns whether more is due that the next turn can
-    /// purge at once.
+    /// Runs one pass, which does nothing unless this node is the leader. Returns whether more is due and can be purged
+    /// immediately.
     pub(crate) async fn purge_due(&self, agreement: &mut Agreement) -> bool {
         let published = self.publisher.current();
         let is_due = !published.state.is_held() && !plan(&published.state, self.clock.now()).is_empty();
@@ -103,7 +104,8 @@ impl Inner {
         }
     }
 
-    /// Purges all that is due at that moment. Returns whether there is more: the clocks are compared again before long.
+    /// Purges everything that is due at `now`, stopping periodically so that the clocks are compared again. Returns
+    /// whether more remains.
     async fn purge_until(&self, now: Timestamp) -> bool {
         let end = Instant::now() + LOOK_EVERY;
         let (mut secrets, mut keys, mut accounts) = (0, 0, BTreeSet::new());
@@ -132,7 +134,7 @@ impl Inner {
         has_more
     }
 
-    /// Tells of the secrets and keys that the second state does not have any more.
+    /// Invokes the purge callback for the secrets and keys that are in `before` but not in `after`.
     fn tell_purged(&self, due: &Due, before: &State, after: &State) {
         let Some(witness) = self.purge_witness.get() else { return };
         let secrets = due.secrets.iter().filter(|uid| after.secret(**uid).is_none());
@@ -161,7 +163,7 @@ impl Inner {
     }
 }
 
-/// Reasons why nothing more is purged in a turn.
+/// Why a purge pass stopped early.
 #[derive(Debug, thiserror::Error)]
 enum NotPurged {
     #[error("the state has changed meanwhile")]

@@ -1,8 +1,9 @@
-//! Digests of the state at one log index each hour, which the members compare.
+//! Divergence detection: members compute a digest of the state once an hour and compare it with their peers.
 //!
-//! The first entry of each hour of log time is the same entry on every node. So nodes need no command to agree on an
-//! index, and a node of an older release only has no digest. Different digests are a fault of a program or a machine:
-//! the nodes go on, say so in their logs and metrics, and the level does not rise.
+//! The digest is taken at the first entry of each hour of log time, which is the same entry on every node. No command
+//! is needed to agree on an index, and a node running an older release simply has no digest. A mismatch indicates a
+//! software bug or a hardware fault. The nodes keep running and report it in logs and metrics, and the cluster's level
+//! is not raised.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, Weak};
@@ -18,15 +19,14 @@ use crate::data_dir::rollback_detection::lock;
 use crate::replica::{Inner, Replica};
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
-/// Pause between two comparisons. Peers have their digests at different times.
+/// Interval between comparisons. Peers finish computing their digests at different times.
 const COMPARE_EVERY: Duration = Duration::from_mins(1);
 
-/// The digest of a node's state after the first entry of an hour.
+/// The digest of a node's state after the first entry of an hour of log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HourlyDigest {
-    /// The log index of that entry.
     pub index: u64,
-    /// The digest, as [`storage::digest`] computes it.
+    /// As computed by [`storage::digest`].
     pub digest: [u8; 32],
 }
 
@@ -40,19 +40,19 @@ impl HourlyDigest {
     }
 }
 
-/// The digests of this node, and the result of their comparison.
+/// This node's digests and the result of comparing them with its peers.
 #[derive(Default)]
 pub(crate) struct Digests {
-    /// The state whose digest is to be computed, with its index.
+    /// The log index and state whose digest is yet to be computed.
     due: Mutex<Option<(u64, State)>>,
     is_due: Notify,
     pub(crate) last: Mutex<Option<HourlyDigest>>,
-    /// Members whose last digest was another one than this node's.
+    /// Members whose last digest differed from this node's.
     differing: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Digests {
-    /// Takes notice of an entry that was applied to a state whose time was `before`.
+    /// Schedules a digest if the entry at `index` starts a new hour. `before` is the log time before that entry.
     pub(crate) fn applied(&self, index: u64, before: Timestamp, state: &State) {
         if state.time().as_millis() / HOUR_MS != before.as_millis() / HOUR_MS {
             *lock(&self.due) = Some((index, state.clone()));
@@ -64,7 +64,7 @@ impl Digests {
         *lock(&self.last)
     }
 
-    /// Computes the digest that is due, if there is one.
+    /// Computes the pending digest, if any.
     async fn compute(&self) {
         let Some((index, state)) = lock(&self.due).take() else { return };
         if let Ok(digest) = tasks::blocking(move || storage::digest(&state)).await {
@@ -74,13 +74,13 @@ impl Digests {
 }
 
 impl Replica {
-    /// The members whose state was another one than this node's at the last comparison.
+    /// Returns the members whose state differed from this node's at the last comparison.
     pub fn differing_members(&self) -> BTreeSet<NodeId> {
         lock(&self.inner.publisher.digests.differing).clone()
     }
 }
 
-/// Computes and compares digests until the replica is gone.
+/// Computes and compares digests until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>, digests: Arc<Digests>) {
     loop {
         let is_due = tokio::time::timeout(COMPARE_EVERY, digests.is_due.notified()).await.is_ok();
@@ -94,8 +94,8 @@ pub(crate) async fn run(inner: Weak<Inner>, digests: Arc<Digests>) {
 }
 
 impl Inner {
-    /// Compares the last digest with those of the members that have one at the same index, and answers the
-    /// members that differ. For all others their last comparison counts.
+    /// Compares the last digest with each member that has one for the same index, and returns the members that differ.
+    /// Other members keep the result of their previous comparison.
     pub(crate) async fn compare_digests(&self) -> BTreeSet<NodeId> {
         let digests = &self.publisher.digests;
         let Some(own) = digests.last() else { return BTreeSet::new() };

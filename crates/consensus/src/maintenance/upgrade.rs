@@ -1,24 +1,25 @@
-//! Upgrades of the cluster: the rise of its level, and the way back.
+//! Cluster upgrades and downgrades: raising and lowering the level (cluster version).
 //!
-//! While members run different releases, the cluster keeps the level of the older one, so that each member can go back.
-//! The leader raises the level once all members know the next one and none of them was started within a day. A member
-//! that is away counts by its last word to this leader. `hold` has the level stay, `finalize` raises it at once, and
-//! `revert` takes one level back. The level does not rise while members have different states (`digests.rs`).
+//! While members run different releases, the cluster stays at the level of the older one, so that every member can be
+//! rolled back. The leader raises the level once all members support the next one and all have been running for a day.
+//! For an unreachable member, it uses that member's last report. `hold` pins the level, `finalize` raises it
+//! immediately, and `revert` lowers it by one. The level is not raised while the members' state digests differ.
 //!
-//! # The day, and the hold
-//! The first level has no place in the state for a date or a wish. So each member counts the day for itself, from the
-//! start of its program or the last fall of the level, and a new leader asks for it. A hold needs the second level;
-//! before that, a cluster stays where it is while one node runs the release before.
+//! # Waiting period and holds
+//! The first level has no field in the state for a date or a hold. Each member therefore measures the day itself, from
+//! process start or the last downgrade, and a new leader asks for it. A hold requires the second level. Before that,
+//! the only way to stay at a level is to keep one node on the previous release.
 //!
-//! # Correctness of the way back
-//! Older programs must find nothing above their level, in no log and no file. After the level has fallen,
+//! # Correctness of downgrades
+//! An older binary must not find anything above its level in any log or file. After the level is lowered:
 //!
-//! 1. every member applies the fall. From then on no member proposes, and no leader appends, what needs the old level;
-//! 2. an entry without an effect is applied everywhere. All that was under way before the first step stands before it;
-//! 3. every member deletes its log up to there and writes its checkpoint anew, and its audit trail takes the old form.
-//!    Only then the file `node` of its data directory lets older programs in.
+//! 1. Every member applies the downgrade. From then on, no member proposes and no leader appends a command that needs
+//!    the higher level.
+//! 2. Every member applies a no-op entry. Everything that was in flight before step 1 precedes it in the log.
+//! 3. Every member deletes its log up to that entry, rewrites its checkpoint, and converts its audit trail to the old
+//!    format. Only then does its `node` file admit older binaries.
 //!
-//! Each step can be made again, and a member that has made the last one is left alone.
+//! Each step is idempotent, and a member that has completed the last one is skipped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -35,60 +36,58 @@ use crate::maintenance::compaction::CompactionError;
 use crate::replica::{Inner, Replica};
 use crate::write::propose::ProposeError;
 
-/// Time for which every member has to run before the level rises by itself.
+/// How long every member must have been running before the level is raised automatically.
 const STEADY_TIME: Duration = Duration::from_hours(24);
-/// Pause between two looks of the leader.
+/// How often the leader checks whether to raise the level.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// Time for a change of the level; less than clients wait.
+/// Timeout for a level change. Shorter than the client's timeout.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(45);
-/// Time for all members to apply a change that is made.
+/// Timeout for all members to apply a committed change.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause between two questions whether they have.
+/// How often to check whether they have applied it.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 
-/// A change of the level that was not made, or not in full.
+/// Why a level change failed or did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UpgradeError {
-    /// The change would be wrong now; the message says why, and what helps.
+    /// The change is not allowed now. The message says why and what to do.
     #[error("{0}")]
     NotAllowed(String),
-    /// The state refuses the change.
+    /// The state machine rejected the change.
     #[error("{}", .0.message)]
     Refused(ApiError),
-    /// The change was made only in part, or its fate is not known. Making it again goes on from there.
+    /// The change is incomplete or its outcome is unknown. A retry resumes it.
     #[error(transparent)]
     Unfinished(#[from] ProposeError),
 }
 
-/// The levels of a cluster.
+/// The levels of the cluster and its members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradeStatus {
     /// The level of the replicated state.
     pub level: Level,
-    /// True if the level does not rise by itself.
+    /// Whether automatic upgrades are on hold.
     pub held: bool,
-    /// Every member, by id, or the reason why its levels are not known.
+    /// Each member's levels, or the reason why they are unknown.
     pub nodes: BTreeMap<NodeId, Result<NodeLevels, String>>,
-    /// Value of [`Replica::differing_members`].
+    /// See [`Replica::differing_members`].
     pub differing: BTreeSet<NodeId>,
 }
 
-/// The release and the levels of one member.
+/// One member's release and levels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeLevels {
-    /// The version that it runs.
     pub version: String,
-    /// The member's word about levels.
     pub report: LevelReport,
 }
 
 impl UpgradeStatus {
-    /// The newest level that a member knows.
+    /// Returns the newest level that any member supports.
     pub fn newest(&self) -> Level {
         self.known().map(|node| node.report.known.newest).max().unwrap_or(self.level).max(self.level)
     }
 
-    /// Time until the level rises by itself; `None` if that is not to be expected.
+    /// Returns the time until the level is raised automatically, or `None` if no upgrade is pending.
     pub fn rises_in(&self) -> Option<Duration> {
         let next = self.level.next();
         let all_can = self.nodes.values().all(|node| node.as_ref().is_ok_and(|node| node.report.known.has(next)));
@@ -100,7 +99,7 @@ impl UpgradeStatus {
         self.nodes.values().filter_map(|node| node.as_ref().ok())
     }
 
-    /// Refuses a rise while members have different states: the new release may be the cause.
+    /// Rejects an upgrade while members' states differ, since the new release may be the cause.
     fn must_agree(&self) -> Result<(), UpgradeError> {
         let Some(other) = self.differing.first() else { return Ok(()) };
         Err(UpgradeError::NotAllowed(format!(
@@ -109,7 +108,7 @@ impl UpgradeStatus {
         )))
     }
 
-    /// Refuses a level that a member does not know, or may not know.
+    /// Rejects a level unless every member is known to support it.
     fn must_all_know(&self, level: Level) -> Result<(), UpgradeError> {
         for (id, node) in &self.nodes {
             let why = match node {
@@ -129,15 +128,14 @@ impl UpgradeStatus {
 }
 
 impl Replica {
-    /// The levels of the cluster and of its members.
     pub async fn upgrade_status(&self) -> UpgradeStatus {
         self.inner.upgrade_status().await
     }
 
-    /// Raises the level to the newest one that a member knows, now, and lifts a hold.
+    /// Immediately raises the level to the newest one that any member supports, and releases any hold.
     ///
     /// # Errors
-    /// [`UpgradeError::NotAllowed`] names a member that does not know it, or does not answer.
+    /// Returns [`UpgradeError::NotAllowed`] if a member does not support that level or does not respond.
     pub async fn finalize_upgrade(&self) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
@@ -157,10 +155,10 @@ impl Replica {
         }
     }
 
-    /// Has the level stay until it is raised by [`Self::finalize_upgrade`].
+    /// Pins the current level until [`Self::finalize_upgrade`] is called.
     ///
     /// # Errors
-    /// [`UpgradeError::NotAllowed`] at the first level.
+    /// Returns [`UpgradeError::NotAllowed`] at the first level.
     pub async fn hold_upgrade(&self) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         loop {
@@ -180,11 +178,13 @@ impl Replica {
         }
     }
 
-    /// Takes a level back, and has the members forget all that an older program could not read. A member that is not
-    /// done with it in time goes on, and shows the level in its files until then. To call this again waits for it.
+    /// Lowers the level by one and makes all members erase the data that an older binary could not read. A member that
+    /// does not finish in time continues in the background, and reports the higher level for its files until it is
+    /// done. Call this again to wait for it.
     ///
     /// # Errors
-    /// [`UpgradeError::Refused`] names records that need the level, [`UpgradeError::NotAllowed`] a member that is away.
+    /// [`UpgradeError::Refused`] lists state records that require the level. [`UpgradeError::NotAllowed`] names an
+    /// unreachable member.
     pub async fn revert_upgrade(&self, from: Level) -> Result<UpgradeStatus, UpgradeError> {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let status = self.inner.current_levels(deadline).await?;
@@ -210,7 +210,7 @@ impl Replica {
         self.inner.current_levels(deadline).await
     }
 
-    /// Has a member forget what is above a level. A failure shows in the status.
+    /// Makes a member erase its data above `level`. A failure is visible in the upgrade status.
     async fn forget_above(&self, id: NodeId, level: Level, deadline: Instant) {
         let left = deadline.saturating_duration_since(Instant::now());
         let done = if id == self.id() {
@@ -227,7 +227,8 @@ impl Replica {
     }
 }
 
-/// Compacts this node, and lets programs in that know no higher level. The work goes on if the caller gives up.
+/// Compacts this node and then admits binaries that support only up to `level`. The work continues even if the caller
+/// is cancelled.
 pub(crate) async fn forget_above(inner: Arc<Inner>, level: Level) -> Result<(), CompactionError> {
     let work = tokio::spawn(async move {
         if inner.level_report().in_files > level {
@@ -243,7 +244,7 @@ pub(crate) async fn forget_above(inner: Arc<Inner>, level: Level) -> Result<(), 
     work.await.map_err(io::Error::other)?
 }
 
-/// Raises the level when it is time, until the replica is gone.
+/// Raises the level automatically when possible, until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
     let mut told = BTreeMap::new();
     loop {
@@ -256,7 +257,7 @@ pub(crate) async fn run(inner: Weak<Inner>) {
     }
 }
 
-/// The last word of a member to this leader.
+/// A member's last level report to this leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Told {
     known: Levels,
@@ -265,14 +266,15 @@ pub(crate) struct Told {
 }
 
 impl Told {
-    /// Returns whether the member can take a level, and has run for so long.
+    /// Returns whether the member supports `level` and has been running for at least `steady_time`.
     fn can_take(&self, level: Level, steady_time: Duration) -> bool {
         self.known.has(level) && self.steady.saturating_add(self.at.elapsed()) >= steady_time
     }
 }
 
 impl Inner {
-    /// One look of the leader. `told` is what it has heard so far, and is forgotten on a node that does not lead.
+    /// Runs one automatic upgrade check. `told` holds the reports received so far, and is cleared if this node is not
+    /// the leader.
     pub(crate) async fn raise_after(&self, steady_time: Duration, told: &mut BTreeMap<NodeId, Told>) {
         let published = self.publisher.current();
         let (state, level) = (&published.state, published.state.level());
@@ -300,7 +302,7 @@ impl Inner {
         }
     }
 
-    /// Proposes another level. One that was overtaken by another change is no error: the caller looks again.
+    /// Proposes a level change. Losing a race with another change is not an error: the caller checks the status again.
     async fn set_level(&self, change: SetLevel, deadline: Instant) -> Result<(), UpgradeError> {
         let decided_at = self.publisher.current().applied_index;
         let timeout = deadline.saturating_duration_since(Instant::now());
@@ -316,7 +318,7 @@ impl Inner {
         }
     }
 
-    /// The levels after every change that was acknowledged before.
+    /// Returns the upgrade status after passing the read barrier.
     async fn current_levels(&self, deadline: Instant) -> Result<UpgradeStatus, UpgradeError> {
         self.read_barrier(deadline).await.map_err(|_| ProposeError::Unavailable)?;
         Ok(self.upgrade_status().await)
@@ -341,7 +343,7 @@ impl Inner {
         Ok(NodeLevels { version: peer.version, report: peer.status.levels })
     }
 
-    /// Waits until every member that answers has written a level down, but not for ever.
+    /// Waits, up to a timeout, until every reachable member has recorded `level` on disk.
     async fn noted_everywhere(&self, level: Level) -> UpgradeStatus {
         let deadline = Instant::now() + APPLY_TIMEOUT;
         loop {
@@ -353,7 +355,7 @@ impl Inner {
         }
     }
 
-    /// Waits until nothing can be appended any more that was proposed before this call: see the head of this file.
+    /// Waits until nothing proposed before this call can still be appended. These are steps 1 and 2 of a downgrade.
     async fn nothing_is_under_way(&self, deadline: Instant) -> Result<(), UpgradeError> {
         let now = self.publisher.current().applied_index;
         self.applied_everywhere(now, deadline).await?;
@@ -363,7 +365,7 @@ impl Inner {
         self.applied_everywhere(after.index, deadline).await
     }
 
-    /// The last entry that a member is known to have applied.
+    /// Returns the last index that a member is known to have applied.
     async fn applied_on(&self, id: NodeId) -> u64 {
         if id == self.id {
             return self.publisher.current().applied_index;
@@ -371,7 +373,7 @@ impl Inner {
         self.peer_status_of(id).await.map_or(0, |peer| peer.status.applied)
     }
 
-    /// Waits until every member has applied an entry.
+    /// Waits until every member has applied `index`.
     async fn applied_everywhere(&self, index: u64, deadline: Instant) -> Result<(), UpgradeError> {
         let applied = self.members().into_keys().map(|id| async move {
             while self.applied_on(id).await < index {

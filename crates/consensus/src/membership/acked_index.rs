@@ -1,13 +1,14 @@
-//! The highest entry that each follower has acknowledged to this leader in its term.
+//! Tracks the highest log entry that each follower has acknowledged to this leader in the current Raft term.
 //!
-//! A follower whose log is shorter than that has lost what it had synced: its data directory was put back from a copy.
-//! openraft takes such an answer for a broken invariant and panics, or goes on with progress that contradicts itself.
-//! So the answer ends here, and the directory is marked in the state and not heard any more (`boots`).
+//! A follower whose log is shorter than that has lost synced entries, typically because its data directory was restored
+//! from an older copy. openraft treats such a response as a broken invariant and either panics or continues with
+//! inconsistent replication progress. The response is therefore withheld from openraft, the directory is marked as
+//! reverted in the replicated state, and its messages are rejected from then on.
 //!
 //! # Correctness
-//! Only what was acknowledged before a stream was opened, or on it, condemns the stream's conflicts: an answer on one
-//! stream may overtake one on another. A conflict with anything else that was acknowledged is withheld from openraft,
-//! and the question is asked again.
+//! Responses on different streams can be reordered. A conflict therefore proves a rollback only if the entry was
+//! acknowledged before the stream was opened, or on the same stream. A conflict with any other acknowledged entry is
+//! just withheld from openraft, which retries the request.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,12 +26,12 @@ struct Highest {
     log_id: LogId,
 }
 
-/// The highest log id of each follower; those of earlier terms do not count.
+/// The highest acknowledged log ID of each follower. Acknowledgements from earlier Raft terms are ignored.
 #[derive(Default)]
 pub(crate) struct Acknowledged(Mutex<HashMap<NodeId, Highest>>);
 
 impl Acknowledged {
-    /// The index up to which a follower has acknowledged to that leader.
+    /// Returns the highest index that `follower` has acknowledged to `leader`.
     pub(crate) fn index(&self, follower: NodeId, leader: LeaderId) -> Option<u64> {
         let highest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         highest.get(&follower).filter(|highest| highest.leader == leader).map(|highest| highest.log_id.index)
@@ -45,24 +46,23 @@ impl Acknowledged {
     }
 }
 
-/// The answers of one append stream.
+/// Checks the responses on one append stream.
 pub(crate) struct Answers {
     peers: Arc<Peers>,
     follower: NodeId,
-    /// The directory that has opened the stream, if it said which.
+    /// The follower's data directory on this stream, if it was reported.
     data: Option<DataId>,
     leader: LeaderId,
-    /// The highest entry that was acknowledged before the stream was opened, or on it.
+    /// The highest index acknowledged on this stream or before it was opened.
     floor: Option<u64>,
 }
 
-/// The answer is not one that openraft may see.
+/// Why a response must be withheld from openraft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Withheld {
-    /// The follower's log lacks what it had acknowledged.
     #[error("the log of the follower is shorter than what it has acknowledged")]
     Reverted,
-    /// The answer may have been overtaken by another one.
+    /// The response may have been reordered with a later one.
     #[error("the follower's answer contradicts a later one")]
     Overtaken,
 }
@@ -73,12 +73,11 @@ impl Answers {
         Self { peers, follower, data: None, leader, floor }
     }
 
-    /// With the directory that the follower has named.
     pub(crate) fn of(self, data: Option<DataId>) -> Self {
         Self { data, ..self }
     }
 
-    /// Takes the next answer.
+    /// Records the next response and returns it, unless it must be withheld.
     pub(crate) fn take(&mut self, answer: StreamAppendResult<Config>) -> Result<StreamAppendResult<Config>, Withheld> {
         match &answer {
             Ok(Some(log_id)) => {
@@ -91,7 +90,7 @@ impl Answers {
         Ok(answer)
     }
 
-    /// Takes notice that the follower's log differs at an index.
+    /// Checks a log conflict that the follower reported at index `at`.
     pub(crate) fn conflict(&self, at: u64) -> Result<(), Withheld> {
         if Some(at) <= self.floor {
             if let Some(data) = self.data {

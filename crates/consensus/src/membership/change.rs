@@ -1,12 +1,11 @@
-//! Changes of the membership: a node is added as a learner first and then as a voter, and removed in the opposite
-//! order.
+//! Membership changes. A node joins as a learner and is then promoted to voter; removal reverses these steps.
 //!
-//! A removed node becomes a learner before it is forgotten, so that it knows that it may not stand for election. If it
-//! was away and does not know, its peers refuse it: the membership keeps the ids of all nodes that were removed. They
-//! stand in each node's entry, since openraft's membership has no other place.
+//! A node is demoted to learner before it is removed, so that it knows not to start elections. If it was offline and
+//! missed this, its peers reject it, because the membership records the IDs of all removed nodes. They are stored in
+//! each node's entry, since openraft's membership has nowhere else to put them.
 //!
-//! A heartbeat is answered without the disk (`peer.rs`), so a sign of life says nothing about a disk. Before a voter is
-//! removed, an entry that changes nothing shows which of the others still write.
+//! Heartbeats are acknowledged without disk I/O, so they say nothing about a node's disk. Before a voter is removed, a
+//! no-op entry therefore checks which of the other voters can still write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
@@ -32,41 +31,39 @@ use crate::raft::type_config::{Config, Member, Node};
 use crate::raft::wire;
 use crate::replica::Inner;
 
-/// Time for one attempt to hear from a node that is to be added.
+/// Timeout for one attempt to contact a node that is being added.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time for a new node to become a learner, to get the log or a snapshot, and to become a voter. With its time to
-/// answer it is less than clients wait, so that they hear how far it has come.
+/// Timeout for a new node to become a learner, catch up from the log or a snapshot, and be promoted. Together with the
+/// wait for its first response, this is shorter than the client's timeout, so the client gets a progress report.
 const ADD_TIMEOUT: Duration = Duration::from_secs(40);
-/// Time for the leader to add a node, when another node is asked.
+/// Timeout for an add request that is forwarded to the leader.
 const FORWARDED_ADD_TIMEOUT: Duration = Duration::from_secs(50);
-/// Time for a node to be removed, a transfer of leadership included.
+/// Timeout for removing a node, including any leadership transfer.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Ids of removed nodes that a membership keeps.
+/// Maximum number of removed node IDs recorded in the membership.
 const REMOVED_NODES: usize = 4_096;
 
 type ChangeResult = Result<ClientWriteResponse<Config>, RaftError<Config, ClientWriteError<Config>>>;
 
-/// A change of the membership that was not made.
+/// Why a membership change did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
-    /// No leader is known.
     #[error("no leader is known")]
     NoLeader,
-    /// The node id belongs to another address already.
     #[error("node {0} is a member at another address")]
     IdTaken(NodeId),
-    /// The change was begun and has not ended in time; it says how far it has come. Making it again goes on from there.
+    /// The change timed out partway. The message describes its progress, and a retry resumes from there.
     #[error("{0}")]
     Unfinished(String),
-    /// The change would be wrong, now or always; it says why.
+    /// The change is invalid or currently unsafe. The message says why.
     #[error("{0}")]
     NotAllowed(String),
-    /// The leader refused for now, or lost its leadership.
+    /// The leader rejected the change for now, or lost leadership.
     #[error("the membership was not changed: {0}")]
     Refused(String),
 }
 
-/// The answer of a node that is to be added.
+/// What a node reported about itself before being added.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Newcomer {
     data: DataId,
@@ -74,7 +71,7 @@ pub(crate) struct Newcomer {
 }
 
 impl Inner {
-    /// Makes this node the only member of a new cluster; nothing happens if it has members already.
+    /// Makes this node the sole member of a new cluster. Does nothing if it already has a membership.
     pub(crate) async fn initialize(&self, member: Member) -> Result<(), MembershipError> {
         let node = Node { member, data: Some(self.data), removed: Arc::default() };
         match self.raft.initialize(BTreeMap::from([(self.id, node)])).await {
@@ -84,8 +81,8 @@ impl Inner {
         }
     }
 
-    /// Waits until Raft shows members, which it does a little after it has answered. A node without members refuses
-    /// proposals at once.
+    /// Waits until the membership appears in Raft's metrics, which lag slightly behind initialization. Until then, the
+    /// node rejects proposals immediately.
     async fn members_show(&self) -> Result<(), MembershipError> {
         let mut server = self.server.clone();
         while self.members().is_empty() {
@@ -94,7 +91,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Adds a node and makes it a voter; the voters afterwards. The leader does it, whichever node is asked.
+    /// Adds a node as a voter, forwarding to the leader if necessary. Returns the new set of voters.
     pub(crate) async fn add_node(&self, id: NodeId, member: Member) -> Result<BTreeSet<NodeId>, MembershipError> {
         let leader = self.leader().ok_or(MembershipError::NoLeader)?;
         if leader == self.id {
@@ -109,8 +106,8 @@ impl Inner {
         })?
     }
 
-    /// Removes a node; the voters afterwards. The leader does it, whichever node is asked; if it is the leader that has
-    /// to go, it hands its leadership over first, so that none leads a cluster which it does not belong to.
+    /// Removes a node, forwarding to the leader if necessary. Returns the new set of voters. A leader transfers
+    /// leadership before it is removed, so that no node leads a cluster that it does not belong to.
     pub(crate) async fn remove_node(&self, id: NodeId) -> Result<BTreeSet<NodeId>, MembershipError> {
         let removed = async {
             loop {
@@ -130,7 +127,7 @@ impl Inner {
             if voters.len() == 1 {
                 return Err(last_voter(id));
             }
-            // The next leader is asked again whether the others have a quorum.
+            // The retry goes to the new leader, which checks that the remaining voters have a quorum.
             return match self.transfer_leader(None).await {
                 Ok(_) => Err(MembershipError::NoLeader),
                 Err(error) => Err(MembershipError::NotAllowed(format!("node {id} leads, and {error}"))),
@@ -143,7 +140,7 @@ impl Inner {
         }
     }
 
-    /// Has the leader make a change that concerns a node.
+    /// Forwards a membership change for node `id` to the leader.
     async fn change_on(&self, leader: NodeId, id: NodeId, change: Change) -> Result<BTreeSet<NodeId>, MembershipError> {
         use pb::change_membership_response::Result as Answer;
         let mut client = self.peer_client(leader, Traffic::Command).ok_or(MembershipError::NoLeader)?;
@@ -181,7 +178,8 @@ impl Inner {
         added.await.map_err(|_| MembershipError::Unfinished(self.how_far(id)))?
     }
 
-    /// Makes a node that has answered a learner, and a voter when it has the log. The caller bounds the time.
+    /// Adds a node that has responded as a learner, and promotes it once it has caught up. The caller must apply a
+    /// timeout.
     pub(crate) async fn make_voter(
         &self,
         id: NodeId,
@@ -204,7 +202,7 @@ impl Inner {
         Ok(self.voters())
     }
 
-    /// Refuses a node whose program cannot read the log of this cluster.
+    /// Rejects a node whose binary does not support the cluster's level.
     fn must_know_level(&self, id: NodeId, known: Levels) -> Result<(), MembershipError> {
         let level = self.publisher.current().state.level();
         if known.has(level) {
@@ -216,7 +214,7 @@ impl Inner {
         )))
     }
 
-    /// The address counts that the membership has, not one that a concurrent request has brought.
+    /// Checks the address against the membership, which takes precedence over that of a concurrent request.
     fn must_be_at(&self, id: NodeId, member: &Member) -> Result<(), MembershipError> {
         match self.node(id) {
             Some(known) if known.member != *member => Err(MembershipError::IdTaken(id)),
@@ -224,7 +222,7 @@ impl Inner {
         }
     }
 
-    /// The progress of a node that was to be added, when the time is up.
+    /// Describes how far adding a node got before it timed out.
     pub(crate) fn how_far(&self, id: NodeId) -> String {
         if self.voters().contains(&id) {
             format!("node {id} is a voter, but no quorum has confirmed it yet. {}", look(id))
@@ -240,7 +238,7 @@ impl Inner {
         }
     }
 
-    /// Refuses a member that reports the loss of its data. A member that does not answer passes: it may be away.
+    /// Rejects a member that reports having lost its data. An unresponsive member passes, since it may just be offline.
     async fn must_have_its_data(&self, id: NodeId) -> Result<(), MembershipError> {
         if id == self.id {
             return Ok(());
@@ -256,10 +254,10 @@ impl Inner {
         }
     }
 
-    /// Says in an operator's words why a node did not answer at an address.
+    /// Explains to an operator why a node could not be reached at `address`.
     fn why_no_answer(&self, address: &str, status: &tonic::Status) -> String {
         match WrongServer::of(status) {
-            // Certificates of client ports come from another authority than those of nodes.
+            // Client port certificates are issued by a different CA than node certificates.
             Some(WrongServer::Stranger) => {
                 "what answers there is no node of this cluster. --peer-addr is the port for the other nodes, 7401 unless you \
                  chose another; clients have a port of their own"
@@ -280,9 +278,9 @@ impl Inner {
         }
     }
 
-    /// Asks a node that is to be added for the id of its data directory and for its levels, before anything is
-    /// proposed. Its certificate proves that it is the node. One that does not answer is asked again for a while,
-    /// because it may be starting.
+    /// Fetches the data directory ID and supported levels of a node that is being added, before anything is proposed.
+    /// Its certificate authenticates it. Retries for a while if there is no response, because the node may still be
+    /// starting.
     pub(crate) async fn newcomer(&self, id: NodeId, member: &Member) -> Result<Newcomer, MembershipError> {
         let refused = |why: &str| {
             let address = &member.peer_address;
@@ -307,7 +305,7 @@ impl Inner {
                 }
                 Ok(Err(status)) if status.code() == tonic::Code::Unavailable => {
                     let why = self.why_no_answer(&member.peer_address, &status);
-                    // Another server does not go away by itself.
+                    // Retrying will not help if a different server is listening.
                     if WrongServer::of(&status).is_some() {
                         return Err(refused(&why));
                     }
@@ -349,8 +347,8 @@ impl Inner {
         tokio::time::timeout(REMOVE_TIMEOUT, removed).await.map_err(|_| MembershipError::NoLeader)?
     }
 
-    /// The change that forgets a learner and remembers that it was removed. An id that was never added is remembered
-    /// too, so that the certificate that was issued for it is worth nothing.
+    /// Builds the change that drops a learner and records its ID as removed. An ID that was never added is recorded
+    /// too, which invalidates any certificate issued for it.
     fn without(&self, id: NodeId) -> ChangeMembers<NodeId, Node> {
         let server = self.server.borrow_watched();
         let mut removed = wire::removed(server.membership_config.membership());
@@ -365,9 +363,9 @@ impl Inner {
         ChangeMembers::Batch(vec![ChangeMembers::RemoveNodes(BTreeSet::from([id])), remember])
     }
 
-    /// Makes sure that the voters without `id` have a quorum of nodes that answer and take entries.
+    /// Checks that the voters other than `id` include a quorum of nodes that respond and can persist entries.
     ///
-    /// A node whose disk hangs answers heartbeats all the same, so an entry that changes nothing shows which nodes can
+    /// A node with a hung disk still acknowledges heartbeats, so this commits a no-op entry to see which nodes can
     /// write.
     async fn quorum_without(&self, id: NodeId) -> Result<(), MembershipError> {
         let remaining: Vec<NodeId> = self.voters().into_iter().filter(|voter| *voter != id).collect();
@@ -402,7 +400,7 @@ impl Inner {
         }
     }
 
-    /// Waits until the learner has what this leader's log holds now.
+    /// Waits until the learner has replicated the leader's log as of this call.
     async fn caught_up(&self, id: NodeId) -> Result<(), MembershipError> {
         let mut metrics = self.raft.metrics();
         let target = metrics.borrow_watched().last_log_index;
@@ -419,19 +417,19 @@ impl Inner {
         }
     }
 
-    /// All members with their addresses.
     pub(crate) fn members(&self) -> BTreeMap<NodeId, Member> {
         let server = self.server.borrow_watched();
         server.membership_config.nodes().map(|(id, node)| (*id, node.member.clone())).collect()
     }
 
-    /// Returns whether a node may propose and command here: it is a member, or this node does not know any.
+    /// Returns whether node `id` may send proposals and cluster commands: it is a member, or this node has no
+    /// membership yet.
     pub(crate) fn may_command(&self, id: NodeId) -> bool {
         let server = self.server.borrow_watched();
         server.membership_config.get_node(&id).is_some() || server.membership_config.nodes().next().is_none()
     }
 
-    /// Returns whether a node was removed. Only what is committed counts: it is not taken back.
+    /// Returns whether node `id` was removed. Uses only the committed membership, which cannot be rolled back.
     pub(crate) fn is_removed(&self, id: NodeId) -> bool {
         let server = self.server.borrow_watched();
         server.committed_membership_config.nodes().any(|(_, node)| node.removed.contains(&id))
@@ -450,12 +448,12 @@ impl Inner {
     }
 }
 
-/// The advice for a change whose end is not known.
+/// Returns advice for a change whose outcome is unknown.
 fn look(id: NodeId) -> String {
     format!("Look at `conclave cluster status`; to give the command again for node {id} is harmless")
 }
 
-/// The innermost cause of a failed call. The outer causes say only that the call has failed.
+/// Returns the innermost cause of a failed RPC. The outer errors say only that it failed.
 fn root_cause(status: &tonic::Status) -> String {
     let Some(mut cause) = status.source() else { return status.message().to_owned() };
     while let Some(source) = cause.source() {
@@ -468,7 +466,8 @@ fn last_voter(id: NodeId) -> MembershipError {
     MembershipError::NotAllowed(format!("node {id} is the last voter: without it there is no cluster"))
 }
 
-/// Makes a change, again for as long as another one is under way; its place in the log. The caller bounds the time.
+/// Applies a membership change, retrying while another is in progress, and returns its log index. The caller must apply
+/// a timeout.
 async fn change<F: Future<Output = ChangeResult>>(attempt: impl Fn() -> F) -> Result<u64, MembershipError> {
     loop {
         let error = match Box::pin(attempt()).await {

@@ -1,6 +1,7 @@
-//! The bytes of a membership in log entries and checkpoints: a version byte, then the wire's message.
+//! Encoding of the membership in log entries and checkpoints: a version byte followed by the protobuf message of the
+//! peer protocol.
 //!
-//! Version 2 has data directories and removed nodes, which a program of version 1 must not overlook.
+//! Version 2 adds data directory IDs and removed nodes, which a version 1 binary must not silently ignore.
 
 use prost::Message;
 use proto::raft::v1 as pb;
@@ -15,7 +16,7 @@ pub(crate) fn encode(membership: &Membership) -> Vec<u8> {
     let message = wire::membership_to(membership);
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(VERSION);
-    // Writing to a vector does not fail.
+    // Writing to a `Vec` cannot fail.
     let _ = message.encode(&mut bytes);
     bytes
 }

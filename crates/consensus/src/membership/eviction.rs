@@ -1,14 +1,15 @@
-//! The standing of this node: whether it still belongs to its cluster.
+//! Eviction: detects that this node no longer belongs to its cluster.
 //!
-//! A removed node gets no entries any more, so its peers have to tell it: they refuse every call of an id that was
-//! removed. They also tell a node whose directory is an older copy (`boots`).
+//! A removed node no longer receives entries, so it has to find out from its peers, which reject every request from a
+//! removed ID. They likewise notify a node whose data directory is an older copy.
 //!
-//! No peer is believed by itself. What one peer says makes this node ask all voters that it knows. It gives up when
-//! more than half of them say the same, or when its own replicated state does. Until then a node that may be an older
-//! copy takes no part in Raft, since it may have forgotten votes and acknowledgements.
+//! No single peer is trusted. One peer's claim makes this node poll all the voters that it knows. The node evicts
+//! itself if more than half of them agree, or if its own replicated state confirms the claim. Until the question is
+//! settled, a node that may be an older copy does not participate in Raft, since it may have lost votes and
+//! acknowledged entries.
 //!
-//! A node without members may be told that its id belongs to another directory. It knows no voter to ask and has
-//! nothing to give up: it says so to clients until it is added.
+//! A node without a membership may be told that its ID belongs to another data directory. It has no voters to poll and
+//! nothing to give up, so it reports this to clients until it is added.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,36 +29,36 @@ use crate::peer::handshake::Refused;
 use crate::replica::{Inner, Replica};
 use crate::status::{Role, STATUS_TIMEOUT};
 
-/// Pause between two questions of a learner, or of a node in doubt, about its standing. A refuted doubt rests for as
-/// long.
+/// How often a learner or a suspected node polls the voters. After a suspicion is refuted, new claims are ignored for
+/// the same time.
 const ASK_EVERY: Duration = Duration::from_secs(1);
-/// Pause after the voters were asked.
+/// Delay after polling the voters.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 
-/// The message of a peer to a node that was removed.
+/// Status message for a removed node. Peers compare it verbatim.
 const REMOVED: &str = "the id of this node was removed from the cluster";
-/// The answer of a node to a call that means another data directory.
+/// Status message for a request addressed to another data directory. Peers compare it verbatim.
 const OTHER_DATA: &str = "this node has another data directory than the one that is meant";
-/// The answer of a node that takes no part in Raft.
+/// Status message from a node that is not participating in Raft.
 pub(crate) const IN_DOUBT: &str = "this node's data directory is an older copy, or may be one";
-/// The metadata of a call that names the data directory which is meant.
+/// Metadata key for the data directory that a request is addressed to.
 pub(crate) const DATA_METADATA: &str = "conclave-data";
 
-/// The reason why this node may not serve any more, nor ever again under its id.
+/// Why this node must never again serve under its ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expelled {
     /// The node was removed from the membership.
     Removed,
-    /// The cluster knows this id with another data directory, which is lost.
+    /// The cluster associates this ID with another data directory, which has been lost.
     OtherData,
-    /// The cluster knows a later state of this node's data directory.
+    /// The cluster has seen a later state of this node's data directory.
     OlderCopy,
-    /// The cluster was founded anew from a backup, without this node.
+    /// The cluster was restored from a backup without this node.
     Superseded(NextLife),
 }
 
 impl Expelled {
-    /// Returns whether the node must take no part in Raft either.
+    /// Returns whether the node must also stop participating in Raft.
     pub(crate) const fn is_mute(self) -> bool {
         matches!(self, Self::OlderCopy | Self::Superseded(_))
     }
@@ -90,14 +91,15 @@ impl fmt::Display for Expelled {
     }
 }
 
-/// The knowledge that this node has of its standing.
+/// Whether this node has been evicted or is suspected of being an older copy.
 pub(crate) struct Standing {
-    /// Never taken back.
+    /// Never cleared once set.
     expelled: watch::Sender<Option<Expelled>>,
-    /// A peer has said that this node is an older copy, and the voters have not refuted it.
+    /// A peer claims that this node is an older copy, and the voters have not refuted it.
     doubt: AtomicBool,
     refuted: Mutex<Option<Instant>>,
-    /// A call was meant for another directory under this node's id while it knew no members.
+    /// While it had no membership, this node received a request for its ID that was addressed to another data
+    /// directory.
     is_other: AtomicBool,
     asked: Notify,
 }
@@ -124,12 +126,12 @@ impl Standing {
         }
     }
 
-    /// Has the voters asked how this node stands.
+    /// Triggers a poll of the voters.
     pub(crate) fn ask(&self) {
         self.asked.notify_one();
     }
 
-    /// A peer says that this node's data directory is an older copy.
+    /// Records a peer's claim that this node's data directory is an older copy.
     pub(crate) fn doubt(&self) {
         let refuted = *self.refuted.lock().unwrap_or_else(PoisonError::into_inner);
         if refuted.is_some_and(|at| at.elapsed() < ASK_EVERY) {
@@ -153,7 +155,7 @@ impl Standing {
         }
     }
 
-    /// A call was meant for another data directory under this node's id, which knows no members.
+    /// Records that this node, which has no membership, received a request addressed to another data directory.
     pub(crate) fn is_not_meant(&self) {
         if !self.is_other.swap(true, Ordering::Relaxed) {
             tracing::error!(reason = %Expelled::OtherData, "this node is not the one that its peers know");
@@ -161,39 +163,37 @@ impl Standing {
     }
 }
 
-/// The word of a voter about this node.
+/// A voter's verdict on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Word {
     Belongs,
     Removed,
     OlderCopy,
-    /// The voter does not answer, or answers with something else.
+    /// No response, or an unrelated one.
     None,
 }
 
-/// Tells whether a peer has answered that this node was removed.
+/// Returns whether a peer's response says that this node was removed.
 pub(crate) fn says_removed(status: &Status) -> bool {
     let is_removed = status.code() == Code::PermissionDenied && status.message() == REMOVED;
     is_removed || Refused::of(status) == Some(Refused::Removed)
 }
 
-/// Tells whether a peer has answered that it does not have the data directory that is meant.
+/// Returns whether a peer's response says that it does not have the expected data directory.
 pub(crate) fn says_other_data(status: &Status) -> bool {
     status.code() == Code::PermissionDenied && status.message() == OTHER_DATA
 }
 
-/// The answer to a call that means another data directory.
 pub(crate) fn other_data() -> Status {
     Status::permission_denied(OTHER_DATA)
 }
 
-/// The answer to a node that was removed.
 pub(crate) fn removed() -> Status {
     Status::permission_denied(REMOVED)
 }
 
 impl Replica {
-    /// The reason why this node serves no requests, if it has found that it does not belong to its cluster.
+    /// Returns why this node cannot serve requests, if it has found that it does not belong to its cluster.
     pub fn expelled(&self) -> Option<Expelled> {
         let is_other = self.inner.peers.standing.is_other.load(Ordering::Relaxed);
         let other = (is_other && self.inner.members().is_empty()).then_some(Expelled::OtherData);
@@ -202,22 +202,23 @@ impl Replica {
 }
 
 impl Inner {
-    /// The reason why this node has given up for good, if it has.
+    /// Returns why this node was permanently evicted, if it was.
     pub(crate) fn expelled(&self) -> Option<Expelled> {
         self.peers.standing.current()
     }
 
-    /// Returns whether waiting for a leader makes sense: not before this node was added, nor after it was removed.
+    /// Returns whether this node has been added to a cluster and not evicted. Otherwise there is no point in waiting
+    /// for a leader.
     pub(crate) fn is_of_a_cluster(&self) -> bool {
         self.expelled().is_none() && self.server.borrow_watched().membership_config.nodes().next().is_some()
     }
 
-    /// Asks all voters, and believes what more than half of them say.
+    /// Polls all other voters and acts on the majority verdict.
     async fn ask_standing(&self) {
         let voters = self.voters();
         let others = voters.iter().filter(|id| **id != self.id);
         let words = join_all(others.map(|id| self.word_of(*id))).await;
-        // In a cluster of two voters, the word of the other voter decides.
+        // With two voters, the other voter decides.
         let says = |word: Word| words.iter().filter(|said| **said == word).count() > words.len() / 2;
         if says(Word::Removed) {
             self.peers.expel(Expelled::Removed);
@@ -243,7 +244,7 @@ impl Inner {
     }
 }
 
-/// Looks how this node stands, until the replica is gone.
+/// Checks for eviction until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
     let Some(peers) = inner.upgrade().map(|inner| inner.peers.clone()) else { return };
     loop {
@@ -265,12 +266,12 @@ pub(crate) async fn run(inner: Weak<Inner>) {
     }
 }
 
-/// Returns whether a call is meant for this node's data directory, by the call's metadata.
+/// Returns whether a request is addressed to this node's data directory. A request that names none is accepted.
 pub(crate) fn is_meant(named: Option<&str>, own: crate::data_dir::node_file::DataId) -> bool {
     named.is_none_or(|named| crate::data_dir::node_file::DataId::from_text(named) == Some(own))
 }
 
-/// Names a removed node in errors.
+/// Returns the error message for an attempt to reuse a removed ID.
 pub(crate) fn not_given_again(id: NodeId) -> String {
     format!("node {id} was removed from the cluster, and its id is not given again")
 }

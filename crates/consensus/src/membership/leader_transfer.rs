@@ -1,12 +1,12 @@
-//! The transfer of leadership.
+//! Leadership transfer.
 //!
-//! The leader chooses a voter that answers and is hardly behind, stops appending, and tells it to stand for election at
-//! once. The voter has to be near, because openraft's leader appends nothing more once a transfer has begun. Meanwhile
-//! proposals and read barriers, wherever they were made, are tried again until the new leader takes them: a proposal
-//! carries the same id each time, so one that the old leader had appended is not applied twice.
+//! The leader picks a responsive voter that is nearly caught up, stops appending, and tells it to start an election
+//! immediately. The voter must be nearly caught up because an openraft leader appends nothing once a transfer has
+//! begun. In the meantime, proposals and read barriers on all nodes are retried until the new leader accepts them.
+//! Retries carry the same proposal ID, so a proposal that the old leader had already appended is not applied twice.
 //!
-//! A request that waits for a read index of a leader that has left office is sent away to ask anew. Otherwise two nodes
-//! that change places would wait for each other.
+//! Read index requests that are waiting on the old leader fail, so that the follower retries. Otherwise two nodes that
+//! swap roles would wait for each other.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -26,52 +26,40 @@ use crate::replica::Inner;
 use crate::status::{PeerError, STATUS_TIMEOUT};
 use crate::write::forward::was_sent;
 
-/// Entries that the next leader may be behind: no more than one message of them.
+/// Maximum number of entries by which the transfer target may lag. They fit in one append message.
 const MOST_LAG: u64 = 256;
-/// Time for the election, beyond the silence after which the others hold one of their own.
+/// Time allowed for the election, in addition to the timeout after which the other voters start their own.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause between two looks for a voter that could lead.
+/// How often to check whether any voter can still take over.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
-/// Time for the whole transfer, when another node does it. With the election it is less than a request has.
+/// Timeout for a transfer that is forwarded to the leader. Together with the election, this is shorter than the request
+/// deadline.
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Leadership that was not handed over as it was asked for.
+/// Why leadership was not transferred as requested.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
-    /// No leader is known.
     #[error("no leader is known")]
     NoLeader,
-    /// The node that was named cannot lead.
     #[error("node {0} is not a voter")]
     NotAVoter(NodeId),
-    /// No voter was named, and no other one could lead instead.
+    /// No target was specified, and no other voter can take over.
     #[error("no other voter answers and has the log")]
     NobodyReady,
-    /// The voter that was named cannot lead now. Nothing was changed.
+    /// The target cannot take over now. Nothing was changed.
     #[error("node {id} cannot lead now: {why}")]
-    NotReady {
-        /// The voter.
-        id: NodeId,
-        /// The reason.
-        why: String,
-    },
-    /// The voter that was named was told to lead, and another one was elected.
+    NotReady { id: NodeId, why: String },
     #[error("node {asked} was told to lead, and node {leader} was elected")]
-    AnotherLeads {
-        /// The voter that was named.
-        asked: NodeId,
-        /// The leader now.
-        leader: NodeId,
-    },
-    /// A voter was told to lead, or may have been, and no new leader is known yet.
+    AnotherLeads { asked: NodeId, leader: NodeId },
+    /// The transfer was or may have been started, but no new leader is known yet.
     #[error("it is not known whether leadership was handed over: {0}. Look at `conclave cluster status`")]
     Unknown(String),
-    /// The leader refused, or could not be asked. Nothing was changed.
+    /// The leader rejected the request or was unreachable. Nothing was changed.
     #[error("leadership was not handed over: {0}")]
     Refused(String),
 }
 
-/// As the leader answers another node, which has `TransferError::from_status`.
+/// Encodes the leader's response to a forwarded request. The inverse is `TransferError::from_status`.
 impl From<TransferError> for Status {
     fn from(error: TransferError) -> Self {
         match error {
@@ -86,7 +74,7 @@ impl From<TransferError> for Status {
 }
 
 impl TransferError {
-    /// Reads the leader's answer. One that did not come from the leader leaves open what the leader has done.
+    /// Decodes the leader's response. A status that did not come from the leader leaves the outcome unknown.
     fn from_status(status: &Status, leader: NodeId, to: Option<NodeId>) -> Self {
         let why = status.message().to_owned();
         match (status.code(), to) {
@@ -100,26 +88,26 @@ impl TransferError {
     }
 }
 
-/// A voter that this leader has heard lately.
+/// A voter that has recently responded to this leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Answering {
     pub(crate) id: NodeId,
-    /// The last entry that it is known to have synced.
+    /// The last log index that the voter is known to have synced.
     pub(crate) matched: u64,
 }
 
-/// The readiness of a voter to lead.
+/// Whether a voter can take over as leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Readiness {
     Ready,
     Stopping,
     Sealed,
-    /// The node's audit trail takes no records.
+    /// The node's audit trail is not accepting records.
     WithoutTrail,
     Silent,
 }
 
-/// The new leader, if it is the one that was asked for.
+/// Returns the new leader, or an error if it is not the requested one.
 fn as_asked(to: Option<NodeId>, leader: NodeId) -> Result<NodeId, TransferError> {
     match to {
         Some(asked) if asked != leader => Err(TransferError::AnotherLeads { asked, leader }),
@@ -128,13 +116,13 @@ fn as_asked(to: Option<NodeId>, leader: NodeId) -> Result<NodeId, TransferError>
 }
 
 impl Inner {
-    /// Has the leader hand its leadership over, to `to` or to a voter of its choice. Returns the new leader.
+    /// Transfers leadership to `to`, or to a voter that the leader chooses. Returns the new leader.
     pub(crate) async fn transfer_leader(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let leader = self.leader().ok_or(TransferError::NoLeader)?;
         if leader == self.id {
             return self.hand_over(to).await;
         }
-        // The answer may be lost on the way, but who leads can still be seen.
+        // Even if the response is lost, the change of leader can still be observed.
         let next = tokio::select! {
             answered = self.ask_to_hand_over(leader, to) => match answered {
                 Err(error @ TransferError::Unknown(_)) => self.elected_after(leader).await.ok_or(error)?,
@@ -162,7 +150,7 @@ impl Inner {
         }
     }
 
-    /// Hands the leadership of this node over; the leader afterwards.
+    /// Transfers this node's leadership and returns the new leader.
     pub(crate) async fn hand_over(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let _only = self.handing_over.lock().await;
         if let Some(to) = to {
@@ -181,9 +169,9 @@ impl Inner {
                 () = self.nobody_to_lead(to) => None,
             };
             match next {
-                // Once a transfer is begun this leader appends no more, so the other must not have died a moment ago.
+                // The leader stops appending once a transfer begins, so check that the target has not just died.
                 Some(next) if self.readiness(next).await == Readiness::Ready => break next,
-                // Another one may be as near.
+                // Another voter may be just as up to date.
                 Some(next) if to.is_none() => _ = unready.insert(next),
                 _ => return Err(self.not_ready(to).await),
             }
@@ -193,14 +181,14 @@ impl Inner {
         told.map_err(|error| TransferError::Refused(error.to_string()))?;
         let elected = tokio::select! {
             elected = self.elected_after(self.id) => elected,
-            // A cluster that is stopped as a whole: the voter that was told has ended since.
+            // The whole cluster is shutting down, and the target has exited in the meantime.
             () = self.nobody_to_lead(None) => None,
         };
         let unknown = || TransferError::Unknown(format!("node {next} was told to lead and has not said that it does"));
         as_asked(to, elected.ok_or_else(unknown)?)
     }
 
-    /// Resolves when no other voter is there that could lead, or not the one that was named.
+    /// Resolves when `to`, or every other voter if `to` is `None`, is unable to take over.
     async fn nobody_to_lead(&self, to: Option<NodeId>) {
         loop {
             let others = self.voters().into_iter().filter(|id| *id != self.id && to.is_none_or(|to| to == *id));
@@ -211,7 +199,7 @@ impl Inner {
         }
     }
 
-    /// The reason why no voter took over.
+    /// Determines why no voter took over.
     async fn not_ready(&self, to: Option<NodeId>) -> TransferError {
         let Some(id) = to else { return TransferError::NobodyReady };
         let why = match self.readiness(id).await {
@@ -224,7 +212,7 @@ impl Inner {
         TransferError::NotReady { id, why: why.to_owned() }
     }
 
-    /// Returns whether a peer answers and is not about to end.
+    /// Asks a peer whether it can take over as leader.
     async fn readiness(&self, id: NodeId) -> Readiness {
         let status =
             self.ask(id, STATUS_TIMEOUT, async move |mut peer| peer.local_status(pb::LocalStatusRequest {}).await);
@@ -232,19 +220,18 @@ impl Inner {
             Ok(status) if status.stopping => Readiness::Stopping,
             Ok(status) if status.sealed => Readiness::Sealed,
             Ok(status) if status.without_trail => Readiness::WithoutTrail,
-            // Any answer proves that the voter can be reached, even a refusal.
+            // Any response, even an error, proves that the voter is reachable.
             Ok(_) | Err(PeerError::Failed { .. } | PeerError::RemovedHere(_)) => Readiness::Ready,
             Err(PeerError::NoAnswer(_) | PeerError::NotAMember(_)) => Readiness::Silent,
         }
     }
 
-    /// Returns whether this node is about to end.
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// Waits for a voter that can take over: it is hardly behind, and its disk has taken all earlier writes. It is none
-    /// of those that are known as unready.
+    /// Waits for a voter outside `unready` that can take over: it is nearly caught up and has synced all earlier
+    /// writes.
     async fn successor(&self, to: Option<NodeId>, unready: &BTreeSet<NodeId>) -> Result<NodeId, TransferError> {
         let mut metrics = self.raft.metrics();
         let written = metrics.borrow_watched().last_log_index.unwrap_or(0);
@@ -266,7 +253,7 @@ impl Inner {
         }
     }
 
-    /// Waits until another node than the one before is known to lead; `None` when Raft has stopped.
+    /// Waits for a leader other than `before`. Returns `None` if Raft has stopped.
     async fn leader_after(&self, before: NodeId) -> Option<NodeId> {
         let mut server = self.server.clone();
         loop {
@@ -277,18 +264,18 @@ impl Inner {
         }
     }
 
-    /// The same for as long as an election takes.
+    /// Like [`Self::leader_after`], but waits only as long as an election takes.
     async fn elected_after(&self, before: NodeId) -> Option<NodeId> {
         let time = adaptive_clock::stretch(self.silence + ELECTION_TIMEOUT);
         tokio::time::timeout(time, self.leader_after(before)).await.ok().flatten()
     }
 
-    /// This leader and the voters that have answered it lately; `None` when this node does not lead.
+    /// Returns this leader and the voters that have recently responded to it, or `None` if this node is not the leader.
     pub(crate) fn answering(&self) -> Option<Vec<Answering>> {
         answering_voters(&self.raft.metrics().borrow_watched(), self.silence)
     }
 
-    /// Hands leadership over before this node stops, if it leads and another can take it.
+    /// Transfers leadership before shutdown, if this node is the leader and another can take over.
     pub(crate) async fn resign(&self) {
         self.stopping.store(true, Ordering::Relaxed);
         if self.leader() != Some(self.id) || self.voters().len() <= 1 {
@@ -298,7 +285,7 @@ impl Inner {
         match self.hand_over(None).await {
             Ok(leader) => {
                 tracing::info!(%leader, took = ?began.elapsed(), "another node leads");
-                // Nodes that have not heard of the new leader ask this one, which names it for as long as they need.
+                // Stay up briefly to redirect nodes that have not learned of the new leader yet.
                 tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await;
             }
             Err(error) => tracing::warn!(%error, "this node stops as the leader; the others will elect one"),

@@ -1,4 +1,4 @@
-//! The audit trail, as far as members copy it from each other. Its records are sealed, and none of them is opened here.
+//! Replication of the audit trail between members. Audit records are encrypted and are never decrypted here.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,24 +16,24 @@ use crate::peer::stub::PeerClient;
 use crate::replica::{Inner, Replica};
 use crate::status::PeerError;
 
-/// Time for a peer to give some megabytes of records.
+/// Timeout for a peer to return a few megabytes of audit records.
 const TRAIL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for a peer to follow all of its chains.
+/// Timeout for a peer to verify all of its hash chains.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(600);
-/// Pause between two looks of the leader at its trail.
+/// How often the leader checks the health of its audit trail.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Pause after leadership could not be handed over.
+/// Delay after a failed leadership transfer.
 const FAILED_PAUSE: Duration = Duration::from_secs(10);
 const NOT_OPEN: &str = "the audit trail is not open yet";
 
-/// Records of a node's audit trail that follow each other.
+/// A batch of consecutive audit records from one node.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TrailParcel {
-    /// Node that wrote the records.
+    /// The node that wrote the records.
     pub node: NodeId,
-    /// Number of the first record.
+    /// Sequence number of the first record.
     pub first: u64,
-    /// The records, sealed by the barrier.
+    /// The records, encrypted by the encryption barrier.
     pub sealed: Bytes,
 }
 
@@ -43,16 +43,16 @@ impl std::fmt::Debug for TrailParcel {
     }
 }
 
-/// Requests that have begun on a node, which another member holds until the disk of the node has them.
+/// Intent records that another member holds as a witness until they are durable on this node's disk.
 pub struct TrailNote {
-    /// The requests, sealed.
+    /// The encrypted intent records.
     pub sealed: Bytes,
-    /// Called if the member says that it holds them.
+    /// Called when the member confirms that it holds the records.
     pub confirm: Box<dyn FnOnce() + Send>,
 }
 
 impl TrailNote {
-    /// The bytes for a message, and a function that takes the answer of the member.
+    /// Returns the bytes to attach to a message, and a callback for whether the member accepted them.
     pub(crate) fn of(trail: Option<&dyn TrailSource>) -> (Bytes, impl FnOnce(bool) + Send + use<>) {
         let (sealed, confirm) = trail.and_then(TrailSource::note).map(|note| (note.sealed, note.confirm)).unzip();
         let answered = move |is_witness: bool| {
@@ -70,59 +70,52 @@ impl std::fmt::Debug for TrailNote {
     }
 }
 
-/// The audit trail that a node has, as its peers read it. The functions that return a result block.
+/// The interface through which consensus and peers access this node's audit trail. Methods that return an `io::Result`
+/// directly may block.
 pub trait TrailSource: Send + Sync {
-    /// Tells whether the trail takes records.
+    /// Returns whether the trail is accepting records.
     fn is_ready(&self) -> bool;
 
-    /// Writes the requests that have begun, without waiting for that. It is called when reads begin to wait for the
-    /// quorum, so that the disk works meanwhile.
+    /// Starts writing pending intent records without waiting for completion. Called when reads start waiting for the
+    /// quorum, so that disk I/O overlaps with the round trip.
     fn hasten(&self);
 
-    /// The requests that have begun, for the member that a read index is asked of or confirmed by; `None` if the trail
-    /// relies on its disk alone.
+    /// Returns the pending intent records, to be sent with a read index request or heartbeat. Returns `None` if the
+    /// trail relies only on its own disk.
     fn note(&self) -> Option<TrailNote> {
         None
     }
 
-    /// A note that only tells which earlier ones the disk has by now; no bytes if the trail sends no notes.
+    /// Returns a note that only reports which earlier notes are now durable. Empty if the trail does not send notes.
     fn empty_note(&self) -> Bytes {
         Bytes::new()
     }
 
-    /// Takes the note of a member. Returns true if it is held.
+    /// Offers a member's note to this node as a witness. Returns `true` if the note is now held.
     fn witness(&self, _node: NodeId, _note: &[u8]) -> bool {
         false
     }
 
-    /// Has the files hold nothing any more that a program without a higher level could not read.
+    /// Rewrites the trail's files so that a binary that supports only up to `level` can read them.
     fn forget_above(&self, level: Level) -> BoxFuture<'_, io::Result<()>>;
 
-    /// Records after the known ones, by the number of the last one of each node. Some of them, if they are many.
-    ///
-    /// # Errors
-    /// The trail cannot be read.
+    /// Returns the records that follow `known`, which maps each node to its last known sequence number. May return only
+    /// some of them if there are many.
     fn parcels_after(&self, known: &BTreeMap<NodeId, u64>, packed: bool) -> io::Result<Vec<TrailParcel>>;
 
-    /// Follows the chains of all records that are here, and compares them with the anchors of that state.
-    ///
-    /// # Errors
-    /// The trail cannot be read.
+    /// Verifies the hash chains of all local audit records and checks them against the anchors in `state`.
     fn verify(&self, state: State) -> io::Result<Vec<TrailChain>>;
 }
 
 impl Replica {
-    /// Lets the other members copy the audit trail that this node has.
+    /// Registers this node's audit trail, so that other members can replicate it.
     pub fn show_trail(&self, source: Arc<dyn TrailSource>) {
-        // There is one trail in a node.
+        // A node has only one trail, so this is set once.
         let _first = self.inner.peers.trail.set(Arc::downgrade(&source));
         let _first = self.inner.trail.set(source);
     }
 
-    /// Records that a member has after the known ones; none if there are no others.
-    ///
-    /// # Errors
-    /// [`PeerError`] with what the peer says, or that it does not answer.
+    /// Fetches the audit records that a member has after `known`. The result is empty if there are none.
     pub async fn peer_trail(
         &self,
         id: NodeId,
@@ -142,10 +135,7 @@ impl Replica {
 }
 
 impl Replica {
-    /// Has a member follow the chains of audit records that it has.
-    ///
-    /// # Errors
-    /// The reason why it cannot, or that it does not answer.
+    /// Verifies the audit hash chains stored on a member.
     pub async fn verify_trail(&self, id: NodeId) -> Result<Vec<TrailChain>, String> {
         if id == self.id() {
             return self.inner.verify_trail().await.map_err(|error| error.to_string());
@@ -155,8 +145,8 @@ impl Replica {
         Ok(answer.chains.into_iter().map(chain_from).collect())
     }
 
-    /// A line with the proof that a holder of the newest barrier term has written it: the number of the term, the
-    /// Ed25519 key that is derived from it, and the key's signature over all that is before them.
+    /// Signs `line` with the newest barrier key term. Appends the term number, the Ed25519 public key derived from the
+    /// term, and the signature of `line`.
     pub fn signed(&self, line: &str) -> String {
         let barrier = &self.inner.barrier;
         let term = barrier.active_term();
@@ -167,8 +157,8 @@ impl Replica {
     }
 }
 
-/// Has another node lead while the trail of this one takes no records, until the replica is gone. A disk that is full
-/// or broken there mostly is so for the log too.
+/// Transfers leadership away whenever this node's audit trail is not accepting records, until the replica is dropped. A
+/// full or failed audit disk usually affects the Raft log too.
 pub(crate) async fn lead_with_trail(inner: Weak<Inner>) {
     let (mut was_without, mut pause) = (false, LOOK_EVERY);
     loop {
@@ -178,7 +168,7 @@ pub(crate) async fn lead_with_trail(inner: Weak<Inner>) {
             return;
         }
         let is_without = inner.leader() == Some(inner.id) && !inner.takes_records() && inner.voters().len() > 1;
-        // A disk can be slow for a moment.
+        // Require two consecutive failures, since a disk can be slow for a moment.
         if !std::mem::replace(&mut was_without, is_without) || !is_without {
             continue;
         }
@@ -195,12 +185,12 @@ pub(crate) async fn lead_with_trail(inner: Weak<Inner>) {
 }
 
 impl Inner {
-    /// Returns whether requests can be recorded here.
+    /// Returns whether this node can write audit records.
     pub(crate) fn takes_records(&self) -> bool {
         self.trail.get().is_none_or(|trail| trail.is_ready())
     }
 
-    /// Gives the trail the note of a member. Returns whether it is held.
+    /// Passes a member's note to the audit trail. Returns whether the note is now held.
     pub(crate) fn witness(&self, node: NodeId, note: &[u8]) -> bool {
         !note.is_empty() && self.trail.get().is_some_and(|trail| trail.witness(node, note))
     }
@@ -211,7 +201,7 @@ impl Inner {
         tasks::blocking(move || source.verify(state)).await.map_err(io::Error::other)?
     }
 
-    /// Answers a member that copies the trail.
+    /// Serves a member's request to replicate the trail.
     pub(crate) async fn trail_after(&self, request: pb::ReadTrailRequest) -> Result<pb::ReadTrailResponse, Status> {
         let Some(source) = self.trail.get().cloned() else {
             return Err(Status::failed_precondition(NOT_OPEN));

@@ -1,6 +1,6 @@
-//! The gate of the peer port: a caller that has proven no barrier term may ask only for the terms.
+//! Access control for the peer port: a caller that has not proven a barrier key term may only request the terms.
 //!
-//! It stands before every RPC, so that an RPC that is added later is behind it too.
+//! The check wraps the whole service, so it also covers RPCs that are added later.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
@@ -13,10 +13,10 @@ use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::server::NamedService;
 
-/// The only call for sealed nodes. It has guards of its own, see `peer_unseal`.
+/// The only RPC that sealed nodes may call. Its handler does its own authorization.
 const GIVE_TERMS: &str = "/conclave.raft.v1.Raft/GiveTerms";
 
-/// A service of the peer port behind its gate.
+/// Wraps a peer service and rejects callers that have not proven a barrier key term.
 #[derive(Clone, Debug)]
 pub(crate) struct Gate<S>(S);
 
@@ -43,7 +43,7 @@ where
     }
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        // Requests of a listener without the exchange carry nothing and are refused as well.
+        // Requests from a listener without the handshake lack the extension and are rejected too.
         let is_proven = matches!(request.extensions().get(), Some(Proven::Term(_)));
         if is_proven || request.uri().path() == GIVE_TERMS {
             return Either::Left(self.0.call(request));

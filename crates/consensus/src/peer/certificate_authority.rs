@@ -1,6 +1,7 @@
-//! The authorities of a state, opened with the barrier: they make the certificates of nodes.
+//! Issues node certificates using the certificate authorities (CAs) in the replicated state.
 //!
-//! A node opens one for the moment in which it signs, and keeps no key of an authority in memory.
+//! A CA key is decrypted with the encryption barrier only for the duration of a signing operation and is never cached
+//! in memory.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -12,25 +13,23 @@ use types::{ClusterId, NodeId};
 
 use crate::replica::Replica;
 
-/// An authority that cannot sign here.
+/// Why this node cannot issue a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
-    /// The state has no authority of the role.
     #[error("the cluster has no {} authority", .0.name())]
     None(AuthorityRole),
-    /// The key does not open.
     #[error("the key of the authority cannot be opened")]
     Sealed(#[from] OpenError),
-    /// The key or the certificate cannot be used, or a certificate cannot be made.
+    /// The CA key or certificate is unusable, or signing failed.
     #[error(transparent)]
     Pki(#[from] PkiError),
 }
 
-/// An authority of a state with its key.
+/// A CA from the replicated state, with its decrypted key.
 pub struct OpenedAuthority {
     authority: CertificateAuthority,
     number: u32,
-    /// The authority's certificate by the one before it, PEM; empty once that is not trusted any more.
+    /// This CA's certificate cross-signed by the previous CA, in PEM. Empty once the previous CA is no longer trusted.
     by_former: String,
 }
 
@@ -41,10 +40,7 @@ impl fmt::Debug for OpenedAuthority {
 }
 
 impl OpenedAuthority {
-    /// Opens the authority that signs certificates of a role now.
-    ///
-    /// # Errors
-    /// [`AuthorityError`], also when the state has none.
+    /// Decrypts the current CA for `role`.
     pub fn open(state: &State, barrier: &Barrier, role: AuthorityRole) -> Result<Self, AuthorityError> {
         let Authority { number, certificate, key, former, .. } =
             state.authority(role).ok_or(AuthorityError::None(role))?.as_ref();
@@ -56,20 +52,17 @@ impl OpenedAuthority {
         Ok(Self { authority, number: *number, by_former })
     }
 
-    /// The number of the authority in the state.
+    /// Returns the CA's sequence number in the replicated state.
     pub const fn number(&self) -> u32 {
         self.number
     }
 
-    /// The authority itself.
     pub const fn authority(&self) -> &CertificateAuthority {
         &self.authority
     }
 
-    /// Issues the certificate of a node, valid for `lifetime` from `now` on. See [`CertificateAuthority::issue_node`].
-    ///
-    /// # Errors
-    /// [`AuthorityError::Pki`].
+    /// Issues a node certificate that is valid for `lifetime`, starting at `now`. See
+    /// [`CertificateAuthority::issue_node`].
     pub fn issue_node(
         self,
         cluster: ClusterId,
@@ -82,17 +75,14 @@ impl OpenedAuthority {
         Ok(Issued { certificate: issued.certificate + &self.by_former, ..issued })
     }
 
-    /// Issues the certificate of a client port, as [`Self::issue_node`] does.
-    ///
-    /// # Errors
-    /// [`AuthorityError::Pki`].
+    /// Like [`Self::issue_node`], but issues a server certificate for the client port.
     pub fn issue_server(self, hosts: &[String], lifetime: Duration, now: SystemTime) -> Result<Issued, AuthorityError> {
         let issued = self.authority.lasting(lifetime).issue_server(hosts, now)?;
         Ok(Issued { certificate: issued.certificate + &self.by_former, ..issued })
     }
 }
 
-/// The certificates of the authorities of a role that count in a state, PEM; empty where it has none.
+/// Returns the trusted CA certificates for `role` in PEM, or an empty string if there are none.
 pub fn trusted_authorities(state: &State, role: AuthorityRole) -> String {
     let Some(authority) = state.authority(role) else { return String::new() };
     let former = authority.former.as_ref().map(|former| former.certificate.as_ref());
@@ -100,10 +90,7 @@ pub fn trusted_authorities(state: &State, role: AuthorityRole) -> String {
 }
 
 impl Replica {
-    /// Issues a certificate of this node, with a new key: that of its peer port or of its client port.
-    ///
-    /// # Errors
-    /// [`AuthorityError`], also when the cluster has no authority of the role.
+    /// Generates a key and issues a certificate for this node's peer port or client port, depending on `role`.
     pub fn issue_certificate(
         &self,
         role: AuthorityRole,

@@ -1,11 +1,11 @@
-//! The calling half of the peer protocol.
+//! The client side of the peer protocol.
 //!
-//! Each peer gets a few connections, one for each kind of traffic, so that a large append or a snapshot never stands
-//! before a heartbeat. Connections are made when first used and found again by themselves.
+//! Each peer gets one connection per kind of traffic, so that a large append or a snapshot never delays a heartbeat.
+//! Connections are established on first use and reconnect automatically.
 //!
-//! A snapshot is made on a thread of its own, a few chunks ahead of the peer. Made where it is sent, it would keep a
-//! runtime of one thread from its heartbeats for seconds: the leader would fall, the next one would begin the same
-//! transfer anew, and a node far behind would never catch up.
+//! Snapshot chunks are produced on a separate thread, a few ahead of the peer. Producing them inline would block
+//! heartbeats for seconds on a single-threaded runtime. The leader would be deposed, the next leader would restart the
+//! same transfer, and a node that is far behind would never catch up.
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
@@ -45,37 +45,37 @@ use crate::raft::type_config::{Config, Node, RpcError, Snapshot, SnapshotState, 
 use crate::raft::wire::{self, Malformed};
 use crate::restore::fencing::LINEAGE_METADATA;
 
-/// Pause before a peer that could not be reached is tried again.
+/// Delay before retrying an unreachable peer.
 const PEER_RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// Chunks of a snapshot that are made before the peer takes them.
+/// Number of snapshot chunks buffered ahead of the peer.
 const SNAPSHOT_CHUNKS_AHEAD: usize = 4;
-/// Time to open an append stream, connecting included.
+/// Timeout for opening an append stream, including the connection.
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time without a chunk being taken, or from the last chunk to the answer, after which a snapshot is given up. A
-/// receiver writes a whole checkpoint before it answers; a dead connection is noticed long before by its pings.
+/// A snapshot transfer is aborted if no chunk is consumed for this long, or if the response takes this long after the
+/// last chunk. The receiver writes a whole checkpoint before responding. Keepalive pings detect a dead connection much
+/// sooner.
 const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(crate) use crate::peer::stub::PeerClient;
 
-/// The traffic on a connection.
+/// The kind of traffic that a connection carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Traffic {
     Replication,
-    /// Heartbeats, votes and the probes of read barriers.
+    /// Heartbeats, votes and read barrier probes.
     Control,
-    /// Proposals and read indices of followers.
+    /// Proposals and read index requests from followers.
     Forward,
     /// Cluster commands.
     Command,
-    /// The cluster commands that a sealed node takes.
+    /// The cluster commands that a sealed node accepts.
     Sealed,
     Snapshot,
     Backup,
 }
 
-/// Names in each call the data directory that is meant, and what is known of it: a node that has lost its own, or has
-/// an older copy of it, must not answer. And it names the caller's own, and the life of the cluster that the caller is
-/// of.
+/// Adds metadata to every peer request: the target's expected data directory and last known boot, so that a node with a
+/// lost or rolled-back directory does not respond, and the caller's own boots and lineage.
 #[derive(Clone)]
 pub(crate) struct Addressee {
     meant: Option<AsciiMetadataValue>,
@@ -104,10 +104,11 @@ impl Interceptor for Addressee {
 #[derive(Clone)]
 struct Dialled {
     address: String,
-    /// The peer's data directory and its text, which every call names.
+    /// The peer's data directory ID. `meant` is its encoding, which is sent with every request.
     data: Option<DataId>,
     meant: Option<AsciiMetadataValue>,
-    /// The oldest barrier term at that time. A peer that has proven one which is retired since is dialled again.
+    /// The oldest barrier key term when the connection was dialled. The peer is redialled when a term is retired, since
+    /// it may have authenticated with that term.
     oldest_term: u32,
     channel: Channel,
 }
@@ -119,13 +120,13 @@ pub(crate) struct Peers {
     dial: BTreeMap<NodeId, String>,
     barrier: Arc<Barrier>,
     publisher: Publisher,
-    /// A peer that was not heard for so long is said to be silent.
+    /// A peer is reported as unresponsive after this long without a response.
     silence: Duration,
     dialled: ArcSwap<HashMap<(NodeId, Traffic), Dialled>>,
     pub(crate) standing: Standing,
     pub(crate) boots: BootRecords,
     pub(crate) acknowledged: Acknowledged,
-    /// The audit trail, whose notes go with heartbeats.
+    /// The audit trail, whose notes are piggybacked on heartbeats.
     pub(crate) trail: OnceLock<Weak<dyn TrailSource>>,
 }
 
@@ -148,10 +149,10 @@ impl Peers {
         self.trail.get()?.upgrade()
     }
 
-    /// A client for one kind of traffic to `target`.
+    /// Returns a client for one kind of traffic to `target`.
     ///
     /// # Errors
-    /// When the address is not `host:port` or the TLS configuration cannot be built.
+    /// Fails if the address is not `host:port` or the TLS configuration cannot be built.
     pub(crate) fn client(
         &self,
         target: NodeId,
@@ -177,7 +178,7 @@ impl Peers {
             .max_encoding_message_size(limits::PEER_MESSAGE_BYTES))
     }
 
-    /// The channel for one kind of traffic to `target`, with the text of the data directory that is meant.
+    /// Returns the channel for one kind of traffic to `target`, and the encoded ID of its expected data directory.
     fn dialled(
         &self,
         target: NodeId,
@@ -209,8 +210,8 @@ impl Peers {
         Ok((channel, meant))
     }
 
-    /// Takes notice of a peer's answer. The peer may be wrong, so the answer only makes this node ask others, see
-    /// `standing`.
+    /// Checks a peer's error response for a claim that this node was removed or rolled back. A single peer may be
+    /// wrong, so a claim only triggers a poll of the voters.
     pub(crate) fn heard(&self, status: &tonic::Status) {
         if eviction::says_removed(status) {
             self.standing.ask();
@@ -220,13 +221,13 @@ impl Peers {
         }
     }
 
-    /// Takes notice that this node does not belong to its cluster.
+    /// Records that this node no longer belongs to its cluster.
     pub(crate) fn expel(&self, why: Expelled) {
         self.standing.expel(why);
         self.boots.look();
     }
 
-    /// Returns whether this node must take no part in Raft: it may not remember its votes and acknowledgements.
+    /// Returns whether this node must not participate in Raft because it may have lost votes or acknowledged entries.
     pub(crate) fn is_mute(&self) -> bool {
         self.standing.is_in_doubt() || self.standing.current().is_some_and(Expelled::is_mute)
     }
@@ -238,7 +239,7 @@ impl Peers {
     }
 }
 
-/// Makes openraft's connections.
+/// Creates connections for openraft.
 pub(crate) struct Network(pub(crate) Arc<Peers>);
 
 impl RaftNetworkFactory<Config> for Network {
@@ -264,7 +265,7 @@ impl Network {
     }
 }
 
-/// One of openraft's connections to one peer.
+/// An openraft connection to one peer.
 pub(crate) struct Connection {
     peers: Arc<Peers>,
     target: NodeId,
@@ -273,15 +274,15 @@ pub(crate) struct Connection {
     contact: Contact,
 }
 
-/// The contact with a peer, by its answers to heartbeats. A late answer under load says nothing: a peer is silent when
-/// none has come for as long as makes it doubt its leader.
+/// Tracks a peer's liveness from its heartbeat responses. A late response under load is ignored: a peer counts as
+/// unresponsive only after a full election timeout without one.
 #[derive(Debug, PartialEq, Eq)]
 struct Contact {
     heard: Instant,
     silent: bool,
 }
 
-/// A change that is worth a line in the log.
+/// A liveness transition that should be logged.
 #[derive(Debug, PartialEq, Eq)]
 enum ContactChange {
     Lost,
@@ -289,7 +290,7 @@ enum ContactChange {
 }
 
 impl Contact {
-    /// Takes notice of the end of one heartbeat.
+    /// Records the outcome of one heartbeat.
     fn note(&mut self, answered: bool, now: Instant, silence: Duration) -> Option<ContactChange> {
         if answered {
             self.heard = now;
@@ -311,7 +312,7 @@ impl Connection {
             .map_err(|error| RpcError::Unreachable(Unreachable::new(&error)))
     }
 
-    /// Runs a call within openraft's time for it.
+    /// Runs an RPC with the timeout that openraft specifies.
     async fn call<T>(
         &self,
         action: RPCTypes,
@@ -331,7 +332,7 @@ impl Connection {
 }
 
 impl Connection {
-    /// Takes an answer, unless the peer's data directory is an older copy: it counts for nothing then.
+    /// Unwraps a response, or rejects it if the peer's data directory is an older copy.
     fn heard<T>(&self, response: tonic::Response<T>) -> Result<T, RpcError> {
         match self.peers.boots.hear(self.target, response.metadata()) {
             Ok(()) => Ok(response.into_inner()),
@@ -339,19 +340,19 @@ impl Connection {
         }
     }
 
-    /// The entries that the peer has acknowledged to the leader of that vote until now.
+    /// Returns a filter that checks responses against what the peer has acknowledged to the leader of `vote`.
     fn answers(&self, vote: &Vote) -> Answers {
         Answers::new(self.peers.clone(), self.target, vote.leader_id)
     }
 
-    /// The peer's data directory.
+    /// Returns the ID of the peer's data directory.
     fn data(&self) -> Option<DataId> {
         self.peers.boots.reported_data(self.target).or(self.node.data)
     }
 }
 
 impl Connection {
-    /// Logs when a follower falls silent and when it is heard again; openraft repeats itself at each heartbeat.
+    /// Logs only when a follower stops or resumes responding. openraft would log every failed heartbeat.
     fn log_change(&mut self, error: Option<&RpcError>) {
         let change = self.contact.note(error.is_none(), Instant::now(), adaptive_clock::stretch(self.peers.silence));
         match (change, error) {
@@ -365,7 +366,7 @@ impl Connection {
     }
 }
 
-/// A peer that cannot be reached is tried again after a pause; anything else at once.
+/// openraft backs off after `Unreachable`, but retries other errors immediately.
 fn unreachable_peer(status: &tonic::Status) -> RpcError {
     RpcError::Unreachable(Unreachable::new(status))
 }
@@ -401,7 +402,7 @@ impl RaftNetworkV2<Config> for Connection {
         }
         let answer = wire::append_response_from(answer).map_err(malformed)?;
         if let (AppendEntriesResponse::Conflict, Some(previous)) = (&answer, previous) {
-            // A heartbeat asks for what was acknowledged, so openraft takes every conflict for a reversion.
+            // A heartbeat refers to an acknowledged entry, so openraft would treat any conflict as a log reversion.
             answers.of(self.data()).conflict(previous.index).map_err(withheld)?;
             return Err(withheld(Withheld::Overtaken));
         }
@@ -417,12 +418,12 @@ impl RaftNetworkV2<Config> for Connection {
         S: Stream<Item = AppendEntriesRequest<Config>> + Send + Unpin + 'static,
     {
         if self.traffic != Traffic::Replication {
-            // A stream for one heartbeat costs more than the heartbeat: one unary call for each.
+            // Opening a stream costs more than a heartbeat, so use a unary RPC for each.
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            // openraft waits out its backoff inside the input: a peer that cannot be dialled would otherwise be
-            // dialled again at once, thousands of times a second.
+            // openraft applies its backoff inside the input stream. Without waiting for the first item, an unreachable
+            // peer would be redialled thousands of times per second.
             let Some(first) = input.next().await else { return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>) };
             let answers = self.answers(&first.vote);
             let requests = stream::iter([first]).chain(input).map(wire::append_to);
@@ -479,8 +480,8 @@ impl RaftNetworkV2<Config> for Connection {
         let mut client = self.client(Traffic::Snapshot)?;
         let last = snapshot.meta.last_log_id;
         let head = head_of(&snapshot.meta).map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
-        // The newest one: the chunks are sealed under the newest term, which the snapshot's own may not have. A term
-        // that begins during the transfer ends it, and the next one has that term too.
+        // Send the newest keyring: chunks are encrypted under the newest key term, which the snapshot's own keyring may
+        // lack. A term that starts during the transfer aborts it, and the retry includes that term.
         let keyring = self.peers.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
         let chunks = self.peers.barrier.clone().chunks(head, *snapshot.snapshot);
         let (taken, progress) = watch::channel(());
@@ -519,26 +520,26 @@ impl RaftNetworkV2<Config> for Connection {
     }
 }
 
-/// The messages of a snapshot, made as they are sent.
+/// Lazily produces the messages of a snapshot transfer.
 struct Parts {
-    /// Gone when it is sent.
+    /// `None` once sent.
     vote: Option<pb::Ballot>,
-    /// Gone when it is sent, or if there is none.
+    /// `None` once sent, or if there is no keyring.
     keyring: Option<pb::Keyring>,
     chunks: storage::Chunks,
-    /// Told of each message.
+    /// Notified for each message, to detect stalls.
     taken: watch::Sender<()>,
 }
 
 impl Parts {
-    /// The messages as a stream. Each takes milliseconds to make and seal, during which nothing else would run on the
-    /// thread, heartbeats least of all: they are made on another one, some ahead of the peer.
+    /// Streams the messages, producing them on a blocking thread a few ahead of the peer. Each takes milliseconds to
+    /// encode and encrypt, which would otherwise block other tasks, including heartbeats.
     fn made_ahead(self) -> impl Stream<Item = pb::SnapshotRequest> + Send + 'static {
         let (made, parts) = mpsc::channel(SNAPSHOT_CHUNKS_AHEAD);
         drop(tasks::blocking(move || {
             for part in self {
                 if made.blocking_send(part).is_err() {
-                    // The transfer has ended early.
+                    // The transfer was aborted.
                     return;
                 }
             }
@@ -562,11 +563,11 @@ impl Iterator for Parts {
     }
 }
 
-/// Resolves when nothing was taken for too long.
+/// Resolves when the transfer has made no progress for too long.
 async fn stalled(mut progress: watch::Receiver<()>) {
     while let Ok(taken) = tokio::time::timeout(SNAPSHOT_STALL_TIMEOUT, progress.changed()).await {
         if taken.is_err() {
-            // All is sent; now the receiver works.
+            // Everything has been sent. Give the receiver time to install it.
             return tokio::time::sleep(SNAPSHOT_STALL_TIMEOUT).await;
         }
     }

@@ -1,17 +1,17 @@
-//! The proof of a barrier term: an exchange that begins each connection between nodes, after TLS and before HTTP/2.
+//! Mutual proof of possession of a barrier key term: a handshake on every peer connection, after TLS and before HTTP/2.
 //!
-//! A node certificate proves which node is calling, and its key lies on a disk that may be stolen. So both ends of a
-//! connection also prove that they hold a barrier term before a call is read; later calls pay nothing for it. Each end
-//! signs the connection's own TLS exporter, its role and both nodes' ids. So a proof is good on one connection only,
-//! and nobody can stand between two nodes or stand in for a follower.
+//! A node certificate identifies the caller, but its private key is on a disk that could be stolen. Both sides
+//! therefore also prove that they hold a barrier key term before any request is read. This adds no per-request cost.
+//! Each side signs the connection's TLS exporter value, its own role and both node IDs, so a proof is valid on only one
+//! connection, and an attacker can neither intercept a connection nor impersonate a follower.
 //!
-//! The newest term that both ends hold counts. It need not be the cluster's newest: a node that has not applied the
-//! last change of the keyring may be the only one with the last committed entries, and must win the election. A retired
-//! term counts no more, and ends the connections that it has opened. Terms are retired only when every member can do
-//! without them, so members always have one in common.
+//! The proof uses the newest term that both sides hold, which need not be the cluster's newest: a node that has not
+//! applied the last keyring change may be the only one with the last committed entries, and must be able to win an
+//! election. A retired term is no longer accepted, and connections authenticated with it are closed. Terms are retired
+//! only when no member needs them, so members always have one in common.
 //!
-//! A sealed node holds no term. It checks the proofs of its callers with the public keys on its disk ([`KnownPeers`]),
-//! and is believed nothing but that it is sealed.
+//! A sealed node holds no term. It verifies its callers' proofs with the public keys on its disk ([`KnownPeers`]), and
+//! is trusted only to report that it is sealed.
 
 use std::error::Error;
 use std::fmt;
@@ -29,33 +29,33 @@ use types::{ClusterId, NodeId};
 use crate::peer::known_peers::KnownPeers;
 
 const LABEL: &[u8] = b"conclave/peer-proof/v1";
-/// Time for a caller that has proven nothing to be given the terms.
+/// How long a connection without a proof may stay open to request the terms.
 const UNPROVEN_LIFETIME: Duration = Duration::from_secs(10);
-/// Pause between two warnings of callers without a term.
+/// Minimum interval between warnings about callers without a valid proof.
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
-/// A connection between nodes that did not come about.
+/// Why a peer handshake failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refused {
-    /// The other node is sealed.
+    /// The peer is sealed.
     #[error("the node is sealed")]
     Sealed,
-    /// The other node says that this one was removed from the cluster.
+    /// The peer reports that this node was removed from the cluster.
     #[error("the node says that the id of this one was removed from the cluster")]
     Removed,
-    /// The two nodes hold no barrier term in common.
+    /// The peer rejected this node's proof.
     #[error("the two nodes hold no barrier term in common: the keyring of one is too old")]
     Caller,
-    /// The other node may have the certificate of a node, and no term.
+    /// The server's proof is invalid. It may have a node certificate but no key term.
     #[error("the node has not proven that it holds a barrier term")]
     Serving,
-    /// The caller has no proof that it could give.
+    /// The caller did not present a valid proof.
     #[error("the caller has not proven that it holds a barrier term")]
     Unproven,
 }
 
 impl Refused {
-    /// The refusal that has led to an error, if one has.
+    /// Finds a handshake error in the source chain of `error`.
     pub(crate) fn of(error: &(dyn Error + 'static)) -> Option<Self> {
         let mut next = Some(error);
         while let Some(error) = next {
@@ -74,7 +74,7 @@ enum Side {
     Serving = 2,
 }
 
-/// Both ends of a connection.
+/// The identities of both ends of a connection.
 #[derive(Clone, Copy, Debug)]
 struct Ends {
     cluster: ClusterId,
@@ -83,7 +83,7 @@ struct Ends {
 }
 
 impl Ends {
-    /// The message that one side signs.
+    /// Returns the message that `side` signs.
     fn message(&self, side: Side, term: u32, binding: &[u8]) -> Vec<u8> {
         let Self { cluster, calling, serving } = self;
         let (term, calling, serving) = (term.to_le_bytes(), calling.0.to_le_bytes(), serving.0.to_le_bytes());
@@ -91,22 +91,22 @@ impl Ends {
     }
 }
 
-/// The calling side of a node that is not sealed.
+/// The client side of the handshake for an unsealed node.
 pub struct HolderOfTerms {
     barrier: Arc<Barrier>,
     ends: Ends,
-    /// A sealed node will do, which proves nothing.
+    /// Whether to accept a sealed server, which cannot prove anything.
     takes_sealed: bool,
 }
 
 impl HolderOfTerms {
-    /// Node `calling`, which dials node `serving`.
+    /// Creates the handshake for a connection from `calling` to `serving`.
     pub fn new(barrier: Arc<Barrier>, calling: NodeId, serving: NodeId) -> Self {
         let ends = Ends { cluster: barrier.cluster(), calling, serving };
         Self { barrier, ends, takes_sealed: false }
     }
 
-    /// Accepts the answers of sealed nodes too.
+    /// Also accepts a sealed server.
     #[must_use]
     pub fn or_sealed(self) -> Self {
         Self { takes_sealed: true, ..self }
@@ -136,7 +136,7 @@ impl HolderOfTerms {
     }
 }
 
-/// The newest term here that the other side knows, or else the newest one here.
+/// Returns the newest local term that the peer also knows, or else the newest local term.
 fn newest_of(barrier: &Barrier, known: &pb::PeerTerms) -> u32 {
     let common = barrier.terms().into_iter().rfind(|term| (known.oldest..=known.newest).contains(term));
     common.unwrap_or_else(|| barrier.active_term())
@@ -154,7 +154,7 @@ impl CallingExchange for HolderOfTerms {
     }
 }
 
-/// The calling side of a node that is sealed: it proves nothing, and may only ask for the terms.
+/// The client side of the handshake for a sealed node, which proves nothing and may only request the terms.
 #[derive(Clone, Copy, Debug)]
 pub struct WithoutTerms;
 
@@ -171,7 +171,7 @@ impl CallingExchange for WithoutTerms {
     }
 }
 
-/// The serving side of an exchange, with the keys that it checks and proves with.
+/// The server side of the handshake, with the keys used to verify and sign proofs.
 pub(crate) enum Serving<'a> {
     Open { barrier: &'a Barrier, caller_is_removed: bool },
     Sealed { known: &'a KnownPeers, cluster: ClusterId },
@@ -191,7 +191,7 @@ impl Serving<'_> {
         }
     }
 
-    /// The key of a term, if that caller may prove it here.
+    /// Returns the public key of `term`, if `caller` is allowed to authenticate with it.
     fn key(&self, caller: NodeId, term: u32) -> Option<TermPublicKey> {
         match self {
             Self::Open { barrier, .. } => barrier.public_key(term),
@@ -208,7 +208,7 @@ impl Serving<'_> {
         }
     }
 
-    /// Has the caller prove a term, and proves it in turn.
+    /// Verifies the caller's proof and responds with this node's own.
     pub(crate) async fn run(
         self,
         serving: NodeId,
@@ -252,7 +252,7 @@ impl Serving<'_> {
     }
 }
 
-/// Warns of a node certificate that came without a term, now and then: its holder may try as often as it likes.
+/// Warns about a node certificate presented without a valid proof. Rate-limited, since its holder can retry at will.
 fn warn_of(caller: NodeId) {
     static WARNED: Mutex<Option<Instant>> = Mutex::new(None);
     let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
@@ -262,7 +262,7 @@ fn warn_of(caller: NodeId) {
     }
 }
 
-/// Tells whether a connection may go on at a node whose oldest term is `oldest_term`.
+/// Returns whether a connection may stay open on a node whose oldest key term is `oldest_term`.
 pub(crate) fn lasts(proven: Proven, age: Duration, oldest_term: u32) -> bool {
     match proven {
         Proven::Term(term) => term >= oldest_term,

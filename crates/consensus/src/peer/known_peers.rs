@@ -1,4 +1,4 @@
-//! The facts about its peers that a node needs while it is sealed and can open neither its state nor a barrier term.
+//! What a node must know about its peers while it is sealed and cannot decrypt its state or any barrier key term.
 
 use std::collections::BTreeMap;
 
@@ -8,23 +8,22 @@ use types::NodeId;
 use crate::peer::trust::PeerTrust;
 use crate::replica::Replica;
 
-/// The members and the public keys of the barrier terms, as a node knew them last. None of it is secret.
+/// The last known members and the public keys of the barrier key terms. None of this is secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownPeers {
-    /// The peer addresses of all members.
     pub members: BTreeMap<NodeId, String>,
-    /// The client addresses of all members, for operators that unseal them.
+    /// The members' client addresses, which operators need to unseal them.
     pub clients: BTreeMap<NodeId, String>,
-    /// The public keys of the terms, by number. They tell who may have a sealed node stay sealed, and whether terms
-    /// that a peer gives are the cluster's.
+    /// The public key of each barrier key term. Used to authenticate peers that order a sealed node to stay sealed, and
+    /// to verify that terms received from a peer belong to this cluster.
     pub terms: BTreeMap<u32, TermPublicKey>,
-    /// The facts by which it takes their certificates.
+    /// Used to verify peer certificates.
     pub trust: PeerTrust,
 }
 
 impl KnownPeers {
-    /// Tells whether a barrier holds terms of this cluster, as far as that is known here: at least one, and no other
-    /// term under the number of one.
+    /// Returns whether `barrier` holds this cluster's key terms: it must have at least one known term, and no different
+    /// key under a known term number. Any barrier passes if no terms are known.
     pub(crate) fn recognize(&self, barrier: &Barrier) -> bool {
         let held = |(term, key): (&u32, &TermPublicKey)| barrier.public_key(*term).map(|held| held == *key);
         let mut common = self.terms.iter().filter_map(held).peekable();
@@ -33,8 +32,8 @@ impl KnownPeers {
 }
 
 impl Replica {
-    /// The peers and terms that this node has to know when it is sealed. The keys of terms that `before` has are taken
-    /// from there: to derive one takes some ten microseconds, and there may be hundreds.
+    /// Returns the peers and key terms that this node needs to know while sealed. Public keys are reused from `before`
+    /// where possible, because deriving one takes tens of microseconds and there may be hundreds.
     pub fn known_peers(&self, before: &KnownPeers) -> KnownPeers {
         let barrier = &self.inner.barrier;
         let key = |term| before.terms.get(&term).copied().or_else(|| barrier.public_key(term));

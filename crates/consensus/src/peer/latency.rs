@@ -1,9 +1,9 @@
-//! The round trips between voters. They decide on the pace of Raft's clock, and on the voter that should lead.
+//! Measures round-trip times between voters, which determine the pace of Raft's clock and the preferred leader.
 //!
-//! Each node asks every other voter for its clock twice a second and measures how long the answer takes. A write waits
-//! for the nearest voters that make a quorum with their leader. So one number tells how good a leader a node is: the
-//! round trip to the farthest of these voters, which nodes tell each other in their answers. A leader hands over only
-//! to a voter that is nearer to its quorum by a factor of three.
+//! Twice a second, each node reads the clock of every other voter and times the response. A write waits for the nearest
+//! voters that form a quorum with the leader, so a node's suitability as leader is one number: the round trip to the
+//! farthest of those voters. Nodes include this number in their responses. A leader transfers leadership only to a
+//! voter that is three times closer to its quorum.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
@@ -18,35 +18,33 @@ use crate::peer::client::PeerClient;
 use crate::raft::adaptive_clock;
 use crate::replica::{Inner, Replica};
 
-/// Pause between two measurements.
 const MEASURE_EVERY: Duration = Duration::from_millis(500);
-/// Time for an answer. A peer that takes longer is as good as away.
+/// Timeout for a measurement. A slower peer is treated as unavailable.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between two looks at how late this node itself is.
+/// Interval for sampling this node's own scheduling delay.
 const TICK: Duration = Duration::from_millis(5);
-/// Measurements that count for the choice of the leader. The shortest is taken, because a busy machine makes some of
-/// them longer and none shorter.
+/// Number of samples used to choose the leader. The minimum is taken, because load can only make a sample longer.
 const SAMPLES: usize = 4;
-/// Measurements that count for the pace, which has to change before a leader whose heartbeats are late steps down.
+/// Number of samples used for the pace, which must adapt before a leader with late heartbeats steps down.
 const RECENT: usize = 2;
-/// The least distance for a handover: a leader is so many times, and by so much, farther from its quorum than another
-/// voter.
+/// Leadership is transferred only if the leader's round trip to a quorum exceeds another voter's both by this factor
+/// and by `MARGIN`.
 const FACTOR: u32 = 3;
 const MARGIN: Duration = Duration::from_millis(100);
-/// Time between two attempts of one leader.
+/// Minimum interval between transfer attempts by one leader.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(60);
 
-/// The last measurement of the link to another voter.
+/// The latest measurement of the link to another voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// Time until the voter's answer was read here.
+    /// Time until this node read the voter's response.
     pub round_trip: Duration,
-    /// Milliseconds by which the voter's clock is ahead of this node's, give or take half the round trip.
+    /// How far the voter's clock is ahead of this node's, accurate to half the round trip.
     pub clock_ahead_ms: i64,
 }
 
 impl Replica {
-    /// The links to the other voters; `None` for a voter that has not answered the last time.
+    /// Returns the links to the other voters, with `None` for a voter that did not respond to the last probe.
     pub fn links(&self) -> BTreeMap<NodeId, Option<Link>> {
         let link = |peer: &Peer| {
             let Sample { took, clock_ahead_ms, .. } = (*peer.samples.back()?)?;
@@ -56,7 +54,7 @@ impl Replica {
     }
 }
 
-/// The round trips that this node has measured and was told.
+/// Round-trip times measured by this node and reported by its peers.
 pub(crate) struct RoundTrips {
     heartbeat: Duration,
     known: Mutex<Known>,
@@ -67,17 +65,17 @@ struct Known {
     peers: BTreeMap<NodeId, Peer>,
     /// This node's own round trip to a quorum.
     own: Option<Duration>,
-    /// This node's round trip to a quorum by the most recent measurements alone.
+    /// The same, using only the most recent samples.
     recent: Option<Duration>,
-    /// The last attempt at handing over because of it.
+    /// When this node last tried to transfer leadership because of latency.
     tried: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
 struct Peer {
-    /// The last ones; `None` where no answer came.
+    /// Recent samples, with `None` for probes that got no response.
     samples: VecDeque<Option<Sample>>,
-    /// The peer's own round trip to a quorum, as it says.
+    /// The round trip to a quorum that the peer reports for itself.
     told: Option<Duration>,
 }
 
@@ -90,18 +88,17 @@ impl Peer {
         self.told = answer.and_then(|answer| answer.told);
     }
 
-    /// The shortest of so many of the last measurements.
+    /// Returns the minimum of the last `samples` samples.
     fn shortest(&self, samples: usize, part: fn(Sample) -> Duration) -> Option<Duration> {
         self.samples.iter().rev().take(samples).copied().flatten().map(part).min()
     }
 }
 
-/// One measurement.
 #[derive(Clone, Copy, Debug)]
 struct Sample {
-    /// The time until the answer was read here. Heartbeats take as long.
+    /// Time until this node read the response. Heartbeats take just as long.
     took: Duration,
-    /// Time without this node's own delays: a leader that is busy is not far away.
+    /// `took` minus this node's own scheduling delay, so that a busy leader does not appear distant.
     distance: Duration,
     /// See [`Link::clock_ahead_ms`].
     clock_ahead_ms: i64,
@@ -114,7 +111,7 @@ struct Answer {
 }
 
 impl Known {
-    /// Takes the answers of all other voters.
+    /// Records one round of probes to all other voters.
     fn note(&mut self, answers: Vec<(NodeId, Option<Answer>)>) {
         self.peers.retain(|id, _| answers.iter().any(|(asked, _)| asked == id));
         for (id, answer) in answers {
@@ -124,7 +121,7 @@ impl Known {
         self.recent = self.to_quorum(RECENT, |sample| sample.took);
     }
 
-    /// The round trip to the farthest of the nearest voters that make a quorum with this node.
+    /// Returns the round trip to the farthest of the nearest voters that form a quorum with this node.
     fn to_quorum(&self, samples: usize, part: fn(Sample) -> Duration) -> Option<Duration> {
         let mut others: Vec<Duration> = self.peers.values().filter_map(|peer| peer.shortest(samples, part)).collect();
         others.sort_unstable();
@@ -132,7 +129,7 @@ impl Known {
         others.get(needed.checked_sub(1)?).copied()
     }
 
-    /// The voter that should lead instead of this node, if there is one.
+    /// Returns the voter that should lead instead of this node, if any.
     fn better_leader(&self) -> Option<(NodeId, Duration)> {
         let own = self.own?;
         let told = self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.told?)));
@@ -140,8 +137,8 @@ impl Known {
     }
 }
 
-/// The pace at which heartbeats are answered in time, three quarters of an interval, with half as much to spare. It
-/// goes down only when it would not soon go up again.
+/// Returns the pace at which heartbeat responses arrive within their timeout (three quarters of an interval) with a 50%
+/// margin. Decreases are subject to hysteresis.
 fn needed_pace(current: u32, heartbeat: Duration, round_trip: Duration) -> u32 {
     let pace = |round_trip: Duration| {
         let pace = (round_trip * 2).as_micros().div_ceil(heartbeat.as_micros().max(1));
@@ -156,17 +153,17 @@ impl RoundTrips {
         Self { heartbeat, known: Mutex::default() }
     }
 
-    /// This node's round trip to a quorum in microseconds, as it is told to peers; 0 when it is not known.
+    /// Returns this node's round trip to a quorum as reported to peers: in microseconds, or 0 if unknown.
     pub(crate) fn told(&self) -> u64 {
         self.look(|known| known.own).map_or(0, |own| u64::try_from(own.as_micros()).unwrap_or(u64::MAX).max(1))
     }
 
     fn look<T>(&self, look: impl FnOnce(&mut Known) -> T) -> T {
-        // A panic leaves measurements that are true.
+        // Poisoning is harmless: the measurements stay valid after a panic.
         look(&mut self.known.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Sets the pace of Raft's clock by what was measured.
+    /// Adjusts the pace of Raft's clock to the measurements.
     fn adapt(&self) {
         let Some(round_trip) = self.look(|known| known.recent) else { return };
         let before = adaptive_clock::current();
@@ -190,7 +187,7 @@ impl RoundTrips {
     }
 }
 
-/// Measures until the replica is gone.
+/// Measures round trips until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
         inner.measure().await;
@@ -207,7 +204,7 @@ impl Inner {
         let others = voters.into_iter().filter(|id| *id != self.id);
         let calls = join_all(others.map(async |id| (id, self.measure_to(id).await)));
         let (mut answers, delay) = with_delay(calls).await;
-        // The question may have waited as long as the answer.
+        // Both the request and the response may have been delayed locally.
         for sample in answers.iter_mut().filter_map(|(_, answer)| Some(&mut answer.as_mut()?.sample)) {
             sample.distance = sample.took.saturating_sub(delay * 2);
         }
@@ -224,7 +221,8 @@ impl Inner {
         Some(Answer { sample: Sample { took, distance: took, clock_ahead_ms }, told })
     }
 
-    /// Hands leadership to a voter that is much nearer to a quorum, if this node leads and has not tried lately.
+    /// Transfers leadership to a voter that is much closer to a quorum, if this node is the leader and has not tried
+    /// recently.
     async fn leave_to_better_leader(&self) {
         if self.leader() != Some(self.id) || self.is_stopping() {
             return;
@@ -250,7 +248,7 @@ impl Inner {
     }
 }
 
-/// Does `work`, and answers the longest time by which this node's runtime was late meanwhile.
+/// Runs `work` and also returns the longest scheduling delay that this node's runtime showed in the meantime.
 async fn with_delay<T>(work: impl Future<Output = T>) -> (T, Duration) {
     let mut work = pin!(work);
     let mut worst = Duration::ZERO;
@@ -280,7 +278,8 @@ mod tests {
         Answer { sample: Sample { took: ms(took), distance: ms(took), clock_ahead_ms: 0 }, told: told.map(ms) }
     }
 
-    /// The knowledge of a node after some measurements; each peer is its round trip and what it says of its own.
+    /// Builds a node's view after several rounds. Each peer is given as its measured round trip and its own reported
+    /// round trip to a quorum.
     fn known(peers: &[(Option<u64>, Option<u64>)]) -> Known {
         let mut known = Known::default();
         for _ in 0..SAMPLES {
@@ -316,7 +315,7 @@ mod tests {
         };
         let seen: Vec<_> = (0..SAMPLES).map(|_| late(&mut known)).collect();
         assert_eq!(seen, [(1, 1), (450, 1), (450, 1), (450, 450)]);
-        // A voter that was removed is forgotten.
+        // A removed voter is dropped.
         known.note(vec![(NodeId(3), None)]);
         assert_eq!((known.peers.len(), known.own), (1, Some(ms(450))));
     }
@@ -333,7 +332,7 @@ mod tests {
         assert_eq!(better(450, [Some(450), Some(440)]), None);
         assert_eq!(better(450, [Some(150), Some(450)]), None);
         assert_eq!(better(90, [Some(1), Some(1)]), None);
-        // The one that takes over finds no reason to hand back.
+        // The new leader has no reason to transfer back.
         assert_eq!(better(1, [Some(450), Some(1)]), None);
     }
 

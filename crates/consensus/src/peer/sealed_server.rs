@@ -1,7 +1,7 @@
-//! The peer port of a node that is sealed: it says so, and takes the order to stay sealed.
+//! The peer port of a sealed node, which only reports that it is sealed and accepts the order to stay sealed.
 //!
-//! Both are for members that prove a barrier term. A node that knows no terms, because it has not run unsealed since it
-//! began to write them down, refuses both; its peers see in the exchange of the connection that it is sealed.
+//! Both RPCs require a member that proves a barrier key term. A node that has not yet recorded the terms' public keys
+//! while unsealed rejects both. Its peers still learn from the connection handshake that it is sealed.
 
 use std::fmt;
 use std::io;
@@ -23,7 +23,7 @@ use crate::peer::auth_gate::Gate;
 use crate::peer::handshake::{Serving, lasts};
 use crate::peer::known_peers::KnownPeers;
 
-/// The service of the peer port while the node is sealed, and the exchange of its connections.
+/// The peer port's gRPC service and connection handshake while the node is sealed.
 #[derive(Clone)]
 pub struct SealedPeer {
     version: &'static str,
@@ -40,8 +40,8 @@ impl fmt::Debug for SealedPeer {
 }
 
 impl SealedPeer {
-    /// A node that runs that version. `mark` is called when an operator seals the cluster, and keeps the node from
-    /// being unsealed by anything else than an operator; it may block.
+    /// `mark` is called when an operator seals the cluster, and must prevent the node from being unsealed by anything
+    /// but an operator. It may block.
     pub fn new(
         version: &'static str,
         cluster: ClusterId,
@@ -89,7 +89,7 @@ impl Raft for SealedPeer {
         }))
     }
 
-    /// Marks the node as sealed by an operator; it is sealed already.
+    /// Records that an operator sealed this already sealed node.
     async fn local_seal(&self, _: Request<pb::LocalSealRequest>) -> Result<Response<pb::LocalSealResponse>, Status> {
         let mark = self.mark.clone();
         let marked = tasks::blocking(move || mark()).await.map_err(io::Error::other);

@@ -1,17 +1,19 @@
-//! The serving half of the peer protocol.
+//! The server side of the peer protocol.
 //!
-//! The sender of every message is the node that its certificate names; a vote of another node in it is refused. A
-//! certificate proves no more than that: the caller has proven a barrier term before (`peer_proof`, `peer_gate`).
+//! The sender of a message is the node named in its certificate, and a message carrying another node's vote is
+//! rejected. The certificate proves only identity. The caller must also have proven that it holds a barrier key term
+//! during the connection handshake.
 //!
-//! Raft's own messages are taken from every such node of the cluster that was not removed, because a node that is
-//! behind may not know its leader as a member yet. Everything else is taken only from members. This node refuses
+//! Raft messages are accepted from any such node of this cluster that has not been removed, because a lagging node may
+//! not know yet that its leader is a member. All other requests are accepted only from members. This node rejects:
 //!
-//! * a call that means another data directory: this node has lost what it voted and acknowledged under its id;
-//! * a call of a node whose data directory is an older copy (`boots`);
-//! * Raft's messages while its own directory may be an older copy (`standing`).
+//! * requests addressed to another data directory, which mean that this node has lost the votes and entries it
+//!   acknowledged under its ID;
+//! * requests from a node whose data directory is an older copy;
+//! * Raft messages while its own directory is suspected of being an older copy.
 //!
-//! A heartbeat is answered without the disk. openraft would sync all earlier entries first, so each read would wait for
-//! the writes of others, and for ever on a disk that hangs.
+//! Heartbeats are acknowledged without waiting for the disk. openraft would first sync all earlier entries, making
+//! every read wait for unrelated writes, indefinitely if the disk hangs.
 
 use std::fmt;
 use std::future;
@@ -48,11 +50,11 @@ use crate::raft::type_config::{AppendRequest, AppendResponse, Config, LogId, Mem
 use crate::raft::wire::{self, Malformed};
 use crate::replica::Inner;
 
-/// Heartbeats that may be answered while the disk is still busy with what came before them: seconds of reads. Further
-/// ones wait for the disk, so that a disk that hangs does not fill the memory.
+/// Maximum number of heartbeats acknowledged while the disk is still busy with earlier writes, enough for several
+/// seconds of reads. Further heartbeats wait for the disk, so that a hung disk cannot exhaust memory.
 pub(crate) const EARLY_ANSWERS: usize = 16_384;
 
-/// The service of the peer port, and the exchange of its connections.
+/// The peer port's gRPC service and connection handshake.
 #[derive(Clone)]
 pub struct PeerService {
     inner: Arc<Inner>,
@@ -69,7 +71,7 @@ impl PeerService {
         Self { inner }
     }
 
-    /// The routes of the peer port, with its bounds.
+    /// Returns the peer port's routes, with message size limits applied.
     pub fn into_routes(self) -> Routes {
         let server = RaftServer::new(self)
             .max_decoding_message_size(limits::PEER_MESSAGE_BYTES)
@@ -77,13 +79,13 @@ impl PeerService {
         Routes::new(Gate::new(server))
     }
 
-    /// The sender of a message of Raft. A node that may be an older copy takes none.
+    /// Authenticates the sender of a Raft message. Fails if this node's directory may be an older copy.
     fn sender<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let sender = self.caller(request)?;
         if self.inner.peers.is_mute() { Err(Status::permission_denied(IN_DOUBT)) } else { Ok(sender) }
     }
 
-    /// The node that the connection's certificate names; it must be of this cluster.
+    /// Returns the node named in the connection's certificate, which must belong to this cluster and epoch.
     fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let node = self.node(request)?;
         if self.inner.is_removed(node) {
@@ -95,7 +97,7 @@ impl PeerService {
         Ok(node)
     }
 
-    /// The same of any life of the cluster.
+    /// Like [`Self::caller`], but checks only the cluster ID, so nodes of any epoch pass.
     fn node<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let identity = request.extensions().get::<ConnectionInfo>().and_then(|info| info.peer_identity.as_ref());
         let identity = identity.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
@@ -117,21 +119,21 @@ impl PeerService {
         if eviction::is_meant(named, self.inner.data) {
             return Ok(());
         }
-        // A node that knows of members has its data, so the caller is wrong.
+        // If this node has a membership, it still has its data and the caller is mistaken.
         if self.inner.members().is_empty() {
             self.inner.peers.standing.is_not_meant();
         }
         Err(eviction::other_data())
     }
 
-    /// An answer, with what this node says of its own data directory.
+    /// Wraps `message` in a response that carries this node's boot report.
     fn answer<T>(&self, message: T) -> Response<T> {
         let mut response = Response::new(message);
         response.metadata_mut().insert(BOOTS_METADATA, self.inner.peers.boots.own_text());
         response
     }
 
-    /// The sender, which must be a member, unless this node does not know any yet.
+    /// Authenticates the caller, which must be a member unless this node has no membership yet.
     fn member<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let sender = self.caller(request)?;
         if self.inner.may_command(sender) { Ok(sender) } else { Err(Status::permission_denied("not a member")) }
@@ -157,44 +159,44 @@ fn must_be_from(sender: NodeId, vote: &Vote) -> Result<(), Status> {
     }
 }
 
-/// The places in the log that a request tells of.
+/// Returns the log IDs that a request refers to.
 fn ids_of(request: &AppendRequest) -> impl Iterator<Item = LogId> {
     request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id))
 }
 
 impl Inner {
-    /// Takes a heartbeat, and answers without waiting for the disk where that says nothing.
+    /// Handles a heartbeat, responding without waiting for the disk when that is safe.
     ///
-    /// openraft answers once all that was appended before is synced. But a leader that confirms its leadership asks
-    /// only whether this node has promised to follow another one: it has not while its vote is the leader's, and each
-    /// promise was synced before it was given. So no read of the cluster waits for a write of others.
+    /// openraft responds only after all earlier appends are synced. But a leader that is confirming its leadership only
+    /// needs to know that this node has not voted for a successor. That holds as long as this node's vote is the
+    /// leader's, since every vote is synced before it is granted. Reads therefore never wait for unrelated writes.
     ///
-    /// It follows that a leader goes on leading with followers whose disks hang: reads are served, and writes end as
-    /// unknown.
+    /// As a consequence, a leader stays in place even if its followers' disks hang: reads succeed, and writes fail with
+    /// an unknown outcome.
     async fn hear(&self, heartbeat: AppendRequest) -> Result<AppendResponse, openraft::error::RaftError<Config>> {
         let (vote, told) = (heartbeat.vote, heartbeat.prev_log_id);
         let raft = self.raft.clone();
         let mut answer = Box::pin(async move { raft.append_entries(heartbeat).await });
-        // Without a write under way openraft answers at its next turn, and nothing else has to be asked.
+        // Fast path: with no write in flight, openraft responds as soon as it is scheduled.
         tokio::select! {
             biased;
             answer = &mut answer => return answer,
             () = tokio::task::yield_now() => {}
         }
         let Ok(early) = self.early_answers.clone().try_acquire_owned() else { return answer.await };
-        // This node has the entry that the leader asks for if the entry is committed; otherwise openraft compares the
+        // If the entry that the leader refers to is committed, this node has it. Otherwise openraft must compare the
         // logs.
         let (seen, follows) = oneshot::channel();
         let look = self.raft.external_request(move |state| {
-            // The receiver is gone if the answer came first.
+            // The receiver is gone if openraft responded first.
             let _ = seen.send(*state.vote_ref() == vote && told.as_ref() <= state.local_committed());
         });
         tokio::select! {
             biased;
-            // The answer comes first in the queue, so the look finds its effect.
+            // The heartbeat is ahead in openraft's queue, so the state check sees its effect.
             answer = &mut answer => answer,
             Some(true) = async { look.await.ok()?; follows.await.ok() } => {
-                // openraft keeps its own answer until the disk has caught up.
+                // openraft holds its own response until the disk has caught up.
                 tasks::spawn(async move {
                     let _until_then = early;
                     let _unheard = answer.await;
@@ -204,10 +206,10 @@ impl Inner {
         }
     }
 
-    /// Refuses a log without an entry that was applied here.
+    /// Rejects a leader whose log lacks an entry that this node has applied.
     ///
-    /// Raft rules that out, and openraft ends the node. But two data directories that have lost what they acknowledged
-    /// can elect each other, and then it is this node that holds what the cluster acknowledged.
+    /// Raft rules this out, and openraft would stop the node. However, two nodes that have both lost acknowledged
+    /// entries can elect each other, and then this node is the one that still has the acknowledged data.
     fn must_keep_applied(&self, sender: NodeId, told: impl IntoIterator<Item = LogId>) -> Result<(), Status> {
         let Some(applied) = self.raft.metrics().borrow_watched().last_applied else { return Ok(()) };
         if told.into_iter().all(|id| id.index > applied.index || id <= applied) {
@@ -234,7 +236,7 @@ impl Raft for PeerService {
         request: Request<Streaming<pb::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
         let sender = self.sender(&request)?;
-        // The stream ends at the first message that is broken or not the sender's.
+        // End the stream at the first message that is malformed or carries another node's vote.
         let inner = self.inner.clone();
         let requests = request.into_inner().scan((), move |(), message| {
             if inner.peers.is_mute() || inner.peers.boots.is_reverted(sender) {
@@ -359,8 +361,8 @@ impl Raft for PeerService {
         request: Request<pb::LocalStatusRequest>,
     ) -> Result<Response<pb::LocalStatusResponse>, Status> {
         self.member(&request)?;
-        // Peers ask this node for their own standing, and an expelled node does not learn any more what the cluster
-        // knows of them.
+        // Peers use this RPC to check whether they have been evicted, and an evicted node's view of them is no longer
+        // updated.
         if self.inner.expelled().is_some() {
             return Err(Status::failed_precondition("this node does not belong to its cluster any more"));
         }
@@ -498,7 +500,7 @@ impl Raft for PeerService {
 }
 
 impl PeerService {
-    /// Gives the terms to a member that is sealed, see [`crate::peer::unseal`].
+    /// Handles peer unseal: returns the barrier key terms to a sealed member.
     async fn terms_for(&self, request: Request<pb::GiveTermsRequest>) -> Result<pb::GiveTermsResponse, Status> {
         let connection = request.extensions().get::<ConnectionInfo>().cloned();
         let (Some(connection), request) = (connection, request.into_inner()) else {
@@ -521,7 +523,7 @@ impl PeerService {
         if !net::tls::verify_node_signature(&leaf, &message, &request.signature) {
             return Err(Status::permission_denied("the key is not signed by the node's certificate"));
         }
-        // The barrier shows removals that this node had not known of.
+        // Pass the read barrier to see any removals that this node has not applied yet.
         let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
         self.inner.read_barrier(deadline).await.map_err(|error| Status::unavailable(error.to_string()))?;
         if self.inner.is_removed(asking) {
@@ -538,13 +540,13 @@ impl PeerService {
         let transfer = self.inner.barrier.seal_for(&request.public_key, &binding);
         let transfer = transfer.map_err(|error| Status::invalid_argument(error.to_string()))?.into();
         tracing::warn!(%asking, %address, "the node is given the barrier terms");
-        // The keyring is read after the terms were taken: one may have come since the barrier. A node that gets a term
-        // which this one lacks, because its command is being applied, asks again.
+        // Read the keyring after the terms, because a new one may have been applied since the read barrier. If the
+        // caller receives a term that this keyring lacks, because its command is still being applied, it retries.
         let keyring = self.inner.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
         Ok(pb::GiveTermsResponse { transfer, keyring })
     }
 
-    /// Takes the terms that the chunks to come may be sealed under.
+    /// Installs the key terms that the following chunks may be encrypted under.
     async fn take_keyring(&self, keyring: pb::Keyring) -> Result<(), Status> {
         if !self.inner.barrier.lacks(&keyring.terms).map_err(receive_failed)? {
             return Ok(());
@@ -554,7 +556,7 @@ impl PeerService {
         kept.await.map_err(fatal)?.map_err(receive_failed)
     }
 
-    /// Takes the chunks of a snapshot, off the runtime's threads: each is opened and written.
+    /// Receives a snapshot, decrypting and writing each chunk on a blocking thread.
     async fn receive(&self, mut parts: Streaming<pb::SnapshotRequest>) -> Result<Snapshot, Status> {
         let receiver = SnapshotReceiver::new(&self.inner.incoming, self.inner.barrier.clone());
         let mut receiver = receiver.map_err(receive_failed)?.knowing(self.inner.level.known());
@@ -589,7 +591,7 @@ async fn next_part(parts: &mut Streaming<pb::SnapshotRequest>) -> Result<Option<
     }
 }
 
-/// A snapshot that cannot be taken. The sender tries again after a pause.
+/// Logs and reports a rejected snapshot. The sender retries after a delay.
 fn receive_failed(error: impl std::error::Error + 'static) -> Status {
     tracing::warn!(error = &error as &dyn std::error::Error, "snapshot refused");
     Status::data_loss(format!("snapshot: {error}"))

@@ -1,4 +1,4 @@
-//! A client for one peer.
+//! The RPC client for one peer.
 
 use std::ops::{Deref, DerefMut};
 
@@ -11,13 +11,13 @@ use tonic::{Response, Status};
 use crate::peer::client::Addressee;
 use crate::peer::handshake::Refused;
 
-/// Characters of a sealed peer's version that are taken.
+/// Maximum length of the version string accepted from a sealed peer, in characters.
 const VERSION_CHARS: usize = 64;
 
 pub(crate) type Calls = RaftClient<InterceptedService<Channel, Addressee>>;
 
-/// The calls to a peer that proves a barrier term. Where a peer may be sealed instead, the calls that it answers then
-/// go to it over another connection.
+/// A client for a peer that has proven a barrier key term. If the peer is sealed instead, the RPCs that a sealed node
+/// serves fall back to a second connection.
 pub(crate) struct PeerClient {
     proven: Calls,
     sealed: Option<Calls>,
@@ -42,14 +42,14 @@ impl PeerClient {
         Self { proven, sealed }
     }
 
-    /// The peer's status. Nothing but its version is taken from a peer that is sealed: it has proven nothing.
+    /// Returns the peer's status. Only the version is accepted from a sealed peer, since it has not proven a key term.
     pub(crate) async fn local_status(
         &mut self,
         request: pb::LocalStatusRequest,
     ) -> Result<Response<pb::LocalStatusResponse>, Status> {
         match (self.proven.local_status(request).await, &mut self.sealed) {
             (Err(refused), Some(sealed)) if Refused::of(&refused) == Some(Refused::Sealed) => {
-                // A node that does not know its peers' terms says no more than that it is sealed.
+                // A sealed node that knows no key terms rejects the request, and reveals only that it is sealed.
                 let told = sealed.local_status(request).await.map(Response::into_inner).unwrap_or_default();
                 let version = told.version.chars().take(VERSION_CHARS).collect();
                 Ok(Response::new(pb::LocalStatusResponse { sealed: true, version, ..Default::default() }))
@@ -58,7 +58,7 @@ impl PeerClient {
         }
     }
 
-    /// Has the peer seal itself, or stay sealed.
+    /// Tells the peer to seal itself, or to stay sealed.
     pub(crate) async fn local_seal(
         &mut self,
         request: pb::LocalSealRequest,

@@ -1,9 +1,9 @@
-//! The certificates that members take from each other: the cluster's authorities of nodes, and pinned keys.
+//! Trust roots for peer certificates: the cluster's node CAs and pinned keys.
 //!
-//! Both are in the state, and each node goes by its own copy. The state of a node that starts may be behind what the
-//! node knew last. So until it has caught up, it goes by that too.
+//! Both are in the replicated state, and each node uses its local copy. At startup that copy may be older than what the
+//! node last knew, so the node trusts both until it has caught up.
 //!
-//! The leader ends the trust in an authority once every member has a certificate of the next one.
+//! The leader drops the previous CA once every member has a certificate from its successor.
 
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
@@ -17,17 +17,16 @@ use crate::peer::certificate_authority::trusted_authorities;
 use crate::raft::state_machine::Published;
 use crate::replica::Inner;
 
-/// Pause between two looks at the state.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Time for the end of the trust in an authority; the next look tries again.
+/// Timeout for dropping the previous CA. The next poll retries.
 const DROP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The facts by which a node takes the certificates of its peers.
+/// The trust roots that a node verifies peer certificates against.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerTrust {
-    /// The cluster's authorities of nodes, PEM; empty where it has none, and each node goes by its own file.
+    /// The cluster's node CAs in PEM. Empty if the cluster has none, in which case each node uses its own CA file.
     pub authorities: String,
-    /// Keys that count after the end of their certificates.
+    /// Pinned keys, which are accepted even after their certificates expire.
     pub pins: Pins,
 }
 
@@ -37,13 +36,13 @@ impl PeerTrust {
         Self { authorities: trusted_authorities(state, AuthorityRole::Node), pins }
     }
 
-    /// The facts that a node goes by now.
+    /// Returns the trust roots that `dialer` currently uses.
     pub(crate) fn given_to(dialer: &PeerDialer) -> Self {
         let (authorities, pins) = dialer.trusted();
         Self { authorities, pins }
     }
 
-    /// The same and what another one has.
+    /// Returns the union of `self` and `other`.
     fn with(mut self, other: Self) -> Self {
         if other.authorities.contains(&self.authorities) {
             self.authorities = other.authorities;
@@ -58,21 +57,21 @@ impl PeerTrust {
         self
     }
 
-    /// Has new connections of a node go by it.
+    /// Applies these trust roots to new connections.
     ///
     /// # Errors
-    /// [`TlsError`] when the authorities cannot be read; the node goes by what it had then.
+    /// Fails if the CA certificates cannot be parsed. The previous roots then remain in effect.
     pub fn give(&self, to: &PeerDialer) -> Result<(), TlsError> {
         to.trust(&self.authorities, self.pins.clone())
     }
 }
 
-/// Has the connections of a node that starts go by its state, and by what they went by before.
+/// Sets the trust roots at startup: those in `state`, plus those that the dialer already has.
 pub(crate) fn begin(state: &State, dialer: &PeerDialer) {
     give(&PeerTrust::of(state).with(PeerTrust::given_to(dialer)), dialer);
 }
 
-/// Has the connections of this node go by its state alone once it has caught up, until the replica is gone.
+/// Once this node has caught up, keeps its trust roots in sync with the state alone. Runs until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
     let mut given = None;
     loop {
@@ -104,12 +103,12 @@ fn give(trust: &PeerTrust, to: &PeerDialer) {
 }
 
 impl Inner {
-    /// Ends the trust in the former authority of nodes, if this node leads and no member needs it any more.
+    /// Drops the previous node CA if this node is the leader and no member still needs it.
     async fn drop_former_authority(&self, published: &Published) {
         let role = AuthorityRole::Node;
         let authority = published.state.authority(role).filter(|authority| authority.former.is_some());
         let Some(number) = authority.map(|authority| authority.number) else { return };
-        // A member that has just joined may be unknown to the state, which is asked too.
+        // A member that has just joined may not be in the state yet, so check both the membership and the state.
         let has_next = |id: &NodeId| published.state.certificates_of(*id).is_some_and(|it| it.peer.authority == number);
         let all_have = self.members().keys().all(has_next);
         if self.leader() != Some(self.id) || !all_have || published.state.lacks_certificate_of(role).next().is_some() {

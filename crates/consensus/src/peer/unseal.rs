@@ -1,9 +1,9 @@
-//! Peer unseal: a member that is sealed is given the barrier terms, never the root key, by a peer that is not.
+//! Peer unseal: a sealed member obtains the barrier key terms, but never the root key, from an unsealed peer.
 //!
-//! The asking side draws a key for the one call and signs it, with both nodes' ids, with its node certificate; the
-//! terms come encrypted to that key. The giving side (`peer.rs`) looks at the membership after a read barrier, counts,
-//! and records the transfer before it makes it. The asking side compares the terms with the public keys that it had: a
-//! node certificate does not allow a peer to give terms of its own.
+//! The requester generates an ephemeral key and signs it, together with both node IDs, with the key of its node
+//! certificate. The terms are returned encrypted to the ephemeral key. The responder checks the membership after a read
+//! barrier, applies a rate limit, and records the transfer before performing it. The requester verifies the terms
+//! against the public keys it already knows, so a node certificate is not enough for a peer to supply terms of its own.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,11 +18,11 @@ use crate::peer::handshake::WithoutTerms;
 use crate::peer::known_peers::KnownPeers;
 use crate::raft::wire;
 
-/// Time for one peer to answer; it reads past the barrier and syncs a record.
+/// Timeout for one peer, which has to pass the read barrier and sync a record of the transfer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 const LABEL: &[u8] = b"conclave/peer-unseal/v1";
 
-/// No peer gave the terms.
+/// No peer provided the key terms. Holds the reason for each peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no peer gave the barrier terms: {}", list(.0))]
 pub struct TermsRefused(pub Vec<(NodeId, String)>);
@@ -34,21 +34,18 @@ fn list(refusals: &[(NodeId, String)]) -> String {
     refusals.iter().map(|(id, why)| format!("node {id}: {why}")).collect::<Vec<_>>().join("; ")
 }
 
-/// The two ends of a transfer.
+/// Encodes the two node IDs that a transfer is bound to.
 pub(crate) fn binding(asking: NodeId, giving: NodeId) -> Vec<u8> {
     [asking.0.to_le_bytes(), giving.0.to_le_bytes()].concat()
 }
 
-/// The message that the asking node signs.
+/// Returns the message that the requester signs.
 pub(crate) fn signed(cluster: ClusterId, binding: &[u8], public_key: &[u8]) -> Vec<u8> {
     [LABEL, &cluster.0, binding, public_key].concat()
 }
 
-/// Asks the peers for the barrier terms, one after the other, and answers those of the first that gives them, with the
-/// keyring that has to be kept before they are used.
-///
-/// # Errors
-/// [`TermsRefused`], with what each peer said.
+/// Requests the barrier key terms from each peer in turn. Returns the first valid set, along with the keyring that must
+/// be persisted before the terms are used.
 pub async fn ask_for_terms(
     dialer: &PeerDialer,
     cluster: ClusterId,

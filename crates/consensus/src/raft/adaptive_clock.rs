@@ -1,14 +1,14 @@
-//! The pace of Raft's clock, which follows the network.
+//! Scales Raft's clock to match network latency.
 //!
-//! openraft takes its intervals once, at the start: heartbeats, the time for their answers, leases and elections. All
-//! of them have to be longer than a round trip, and they have to keep their proportions. So a slow network changes the
-//! clock instead of the intervals: at a pace of 4, one second of Raft's lasts four seconds.
+//! openraft reads its intervals (heartbeats, response timeouts, leases and elections) once at startup. All of them must
+//! exceed a round trip and keep their proportions, so on a slow network the clock is slowed instead of the intervals
+//! being changed. The slowdown factor is the *pace*: at a pace of 4, one second of Raft time lasts four real seconds.
 //!
-//! openraft asks its runtime for the time, and a runtime is a type. The clock is therefore one for the whole process,
-//! which has one replica; replicas that share a process in tests share the pace too.
+//! openraft gets the time from its runtime, which is a type rather than a value, so the clock is global to the process.
+//! A process has one replica, except in tests, where replicas share the pace.
 //!
 //! # Correctness
-//! Raft's safety rests on no clock, and no read is served by a lease (see [`crate::read::stale`]). The clock never goes back.
+//! Raft's safety does not depend on clocks, and no read is served from a lease. The clock is monotonic.
 
 use std::future::Future;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -18,25 +18,24 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 
-/// The slowest pace. It bounds the time to elect a new leader.
+/// The maximum pace, which bounds the time to elect a new leader.
 pub(crate) const SLOWEST: u32 = 16;
 
 static CLOCK: LazyLock<RwLock<Clock>> = LazyLock::new(|| RwLock::new(Clock::new(Instant::now())));
 
-/// The factor by which Raft's clock is slower than the real one: 1 at first.
+/// Returns the factor by which Raft's clock is slower than real time. Initially 1.
 pub(crate) fn current() -> u32 {
     look(|clock| clock.pace)
 }
 
-/// The real time that a duration of Raft's takes at the current pace.
+/// Converts a duration in Raft time to real time at the current pace.
 pub(crate) fn stretch(duration: Duration) -> Duration {
     duration.saturating_mul(current())
 }
 
-/// Changes the pace from now on.
 pub(crate) fn change(pace: u32) {
     let mut clock = CLOCK.write().unwrap_or_else(PoisonError::into_inner);
-    // The clock is read under the lock, so that no reader gets a later moment by the old pace.
+    // Read the time under the lock, so that no reader can observe a later instant at the old pace.
     let now = Instant::now();
     clock.change(now, pace);
 }
@@ -45,13 +44,13 @@ fn look<T>(look: impl FnOnce(&Clock) -> T) -> T {
     look(&CLOCK.read().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// A clock that goes slower than the real one, by a factor that changes.
+/// A clock that runs slower than real time by an adjustable factor.
 #[derive(Debug)]
 struct Clock {
     pace: u32,
-    /// Time of the last change of the pace.
+    /// Real time of the last pace change.
     changed: Instant,
-    /// The time that this clock showed at that change.
+    /// This clock's reading at that change.
     shown: Instant,
 }
 
@@ -69,7 +68,7 @@ impl Clock {
     }
 }
 
-/// A moment of Raft's clock.
+/// An instant on Raft's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment(Instant);
 
@@ -115,7 +114,7 @@ impl Sub for Moment {
     }
 }
 
-/// Tokio, with Raft's clock.
+/// The Tokio runtime with Raft's scaled clock.
 #[derive(Debug)]
 pub(crate) struct Paced(TokioRuntime);
 
@@ -137,7 +136,7 @@ impl AsyncRuntime for Paced {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        // In a box, as in the crate `tasks`.
+        // Boxed, as in the `tasks` crate.
         let future: BoxFuture<'static, T::Output> = Box::pin(future);
         TokioRuntime::spawn(future)
     }
@@ -196,7 +195,7 @@ mod tests {
         assert_eq!((clock.pace, clock.at(at(800))), (1, at(400)));
         clock.change(at(800), SLOWEST + 1);
         assert_eq!(clock.pace, SLOWEST);
-        // A moment from before the change, read by another thread.
+        // An instant that another thread read before the change.
         assert_eq!(clock.at(at(0)), at(400));
     }
 }

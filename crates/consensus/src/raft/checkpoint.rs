@@ -1,4 +1,5 @@
-//! Checkpoints: openraft's snapshots. They are taken by bytes of log, by age, and on demand; then the log is purged.
+//! Checkpoints, which serve as openraft's snapshots. They are triggered by log size, by age or on demand, and are
+//! followed by a log purge.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -19,21 +20,21 @@ use crate::raft::log_store::{from_store, to_store};
 use crate::raft::type_config::{Config, Snapshot, SnapshotMeta, SnapshotState, StoredMembership};
 use crate::replica::Inner;
 
-/// Pause between two looks at the log's growth.
+/// How often log growth is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Time that a forced checkpoint may take.
+/// Timeout for a forced checkpoint.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The times of checkpoints, and the part of the log that stays behind them for followers that were briefly away.
+/// When to take checkpoints, and how much log to retain behind them for followers that were briefly unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Bytes of log since the last checkpoint after which one is taken.
+    /// Take a checkpoint once the log has grown by this many bytes.
     pub log_bytes: u64,
-    /// Age of the last checkpoint after which one is taken if anything was applied.
+    /// Take a checkpoint once the last one is this old, if anything was applied since.
     pub age: Duration,
-    /// Entries behind a checkpoint that are kept, at most.
+    /// Maximum number of entries retained behind a checkpoint.
     pub kept_entries: u64,
-    /// Bytes of such entries, at most; an estimate by their average.
+    /// Maximum size of the retained entries, estimated from the average entry size.
     pub kept_bytes: u64,
 }
 
@@ -49,14 +50,14 @@ impl Default for Retention {
 }
 
 impl Retention {
-    /// Returns whether the log after a checkpoint has grown so much that the next one is due.
+    /// Returns whether the log has grown enough since `checkpoint` to take another one.
     fn is_due(&self, checkpoint: Option<u64>, log: &LogState) -> bool {
         let Some(last) = log.last else { return false };
         let entries = last.index.saturating_sub(checkpoint.unwrap_or(0));
         entries.saturating_mul(average_bytes(log)) >= self.log_bytes
     }
 
-    /// The last entry that may go, once a checkpoint at `checkpoint` is durable.
+    /// Returns the last index that can be purged once the checkpoint at `checkpoint` is durable.
     fn purge_up_to(&self, checkpoint: u64, log: &LogState) -> Option<u64> {
         let kept = self.kept_entries.min(self.kept_bytes / average_bytes(log));
         let up_to = checkpoint.checked_sub(kept)?;
@@ -64,41 +65,41 @@ impl Retention {
     }
 }
 
-/// Bytes of an entry in the log, at least one.
+/// Returns the average size of a log entry, at least 1.
 fn average_bytes(log: &LogState) -> u64 {
     let (end, begin) = (log.last.map_or(0, |id| id.index + 1), log.purged.map_or(0, |id| id.index + 1));
     log.bytes.checked_div(end.saturating_sub(begin)).unwrap_or(0).max(1)
 }
 
-/// A checkpoint that was asked for and is not there.
+/// Why a requested checkpoint did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
     /// The node is stopping or has failed.
     #[error("the node is stopping")]
     Stopping,
-    /// The checkpoint took too long; it may still be written.
+    /// The checkpoint may still complete.
     #[error("the checkpoint was not written in time")]
     Timeout,
 }
 
-/// The last durable checkpoint, whose state the next one is compared with.
+/// The last durable checkpoint. The next one is diffed against its state.
 pub(crate) struct Checkpointed {
     pub(crate) meta: SnapshotMeta,
     pub(crate) state: State,
 }
 
-/// The checkpoints of this node; shared with the builder, which runs off the write path.
+/// This node's checkpoints. Shared with the snapshot builder, which runs off the write path.
 #[derive(Clone)]
 pub(crate) struct Checkpoints {
     store: Arc<dyn StateStore>,
     last: Arc<ArcSwapOption<Checkpointed>>,
-    /// One is written at a time: a build and the installation of a snapshot may meet.
+    /// Serializes writes, since building and installing a snapshot can overlap.
     turn: Arc<Mutex<()>>,
     custody: Arc<dyn Custody>,
 }
 
 impl Checkpoints {
-    /// Begins with the one that the store had.
+    /// Starts from the checkpoint loaded from the store, if any.
     pub(crate) fn new(
         store: Arc<dyn StateStore>,
         loaded: Option<(Head, State)>,
@@ -115,7 +116,7 @@ impl Checkpoints {
         self.last.load_full()
     }
 
-    /// Writes a checkpoint, unless there is a later one. Returns the newer of the two, which is durable.
+    /// Writes a checkpoint unless a later one exists. Returns the newer of the two, which is durable.
     pub(crate) async fn write(&self, meta: SnapshotMeta, state: State) -> io::Result<Arc<Checkpointed>> {
         let _turn = self.turn.lock().await;
         let previous = self.last();
@@ -132,7 +133,7 @@ impl Checkpoints {
         Ok(written)
     }
 
-    /// Writes the last one again, into files of its own; see [`StateStore::rewrite`].
+    /// Rewrites the last checkpoint into new files. See [`StateStore::rewrite`].
     pub(crate) async fn rewrite(&self) -> io::Result<()> {
         let _turn = self.turn.lock().await;
         let Some(last) = self.last() else { return Ok(()) };
@@ -140,7 +141,7 @@ impl Checkpoints {
         self.noting_the_term(move || store.rewrite(&last.state, head)).await
     }
 
-    /// Writes to the store, off the runtime's threads. The term that it seals under is known before its files need it.
+    /// Runs `write` on a blocking thread, recording the barrier key term before any file depends on it.
     async fn noting_the_term<T: Send + 'static>(
         &self,
         write: impl FnOnce() -> Result<T, StateStoreError> + Send + 'static,
@@ -157,19 +158,18 @@ impl Checkpoints {
         written.await.map_err(io::Error::other)?
     }
 
-    /// The terms and the log index in the checkpoint's files. The function waits for a checkpoint that is being
-    /// written, and blocks.
+    /// Returns the barrier key terms and log index in the checkpoint files. Blocks while a checkpoint is being written.
     pub(crate) fn holdings(&self) -> storage::Holdings {
         self.store.holdings()
     }
 
-    /// Waits until none is being written.
+    /// Waits until no checkpoint is being written.
     pub(crate) async fn idle(&self) {
         drop(self.turn.lock().await);
     }
 }
 
-/// The head of a checkpoint of `meta`.
+/// Converts snapshot metadata to a checkpoint header.
 pub(crate) fn head_of(meta: &SnapshotMeta) -> io::Result<Head> {
     let last = meta.last_log_id.ok_or_else(|| io::Error::other("a checkpoint before the first entry"))?;
     Ok(Head {
@@ -179,7 +179,7 @@ pub(crate) fn head_of(meta: &SnapshotMeta) -> io::Result<Head> {
     })
 }
 
-/// Reads the head of a checkpoint or a received snapshot.
+/// Converts the header of a checkpoint or received snapshot to snapshot metadata.
 pub(crate) fn meta_of(head: &Head) -> io::Result<SnapshotMeta> {
     let membership = codec::decode(&head.membership).map_err(io::Error::other)?;
     Ok(SnapshotMeta {
@@ -188,7 +188,7 @@ pub(crate) fn meta_of(head: &Head) -> io::Result<SnapshotMeta> {
     })
 }
 
-/// Writes one checkpoint of a state that was taken when the builder was made.
+/// Writes a checkpoint of the state captured when the builder was created.
 pub(crate) struct Builder {
     checkpoints: Checkpoints,
     meta: SnapshotMeta,
@@ -206,7 +206,7 @@ impl RaftSnapshotBuilder<Config> for Builder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         if self.meta.last_log_id.is_none() {
-            // Nothing was applied yet, so there is nothing to write.
+            // Nothing has been applied yet, so there is nothing to write.
             return Ok(Snapshot { meta: self.meta.clone(), snapshot: self.state.clone().into() });
         }
         let written = self.checkpoints.write(self.meta.clone(), self.state.clone()).await?;
@@ -215,8 +215,8 @@ impl RaftSnapshotBuilder<Config> for Builder {
 }
 
 impl Inner {
-    /// Writes a checkpoint of at least the entries that are applied now, and purges the log behind it. Returns its log
-    /// index.
+    /// Writes a checkpoint that covers at least the currently applied entries, then purges the log behind it. Returns
+    /// the checkpoint's log index.
     pub(crate) async fn checkpoint_now(&self) -> Result<u64, CheckpointError> {
         let checkpoint = tokio::time::timeout(CHECKPOINT_TIMEOUT, self.reach_checkpoint())
             .await
@@ -229,7 +229,8 @@ impl Inner {
 
     async fn reach_checkpoint(&self) -> Result<u64, CheckpointError> {
         let mut metrics = self.raft.metrics();
-        // A state is published before Raft's metrics tell of it, and the checkpoint has to hold what callers have seen.
+        // A state is published before Raft's metrics reflect it, and the checkpoint must include everything that
+        // callers have seen.
         let published = self.publisher.current().applied_index;
         while metrics.borrow_watched().last_applied.map_or(0, |id| id.index) < published {
             metrics.changed().await.map_err(|_| CheckpointError::Stopping)?;
@@ -241,7 +242,7 @@ impl Inner {
             if checkpoint >= target {
                 return Ok(checkpoint.map_or(0, |id| id.index));
             }
-            // A checkpoint that was under way already may end before the target: ask again after each one.
+            // A checkpoint already in progress may stop short of the target, so trigger again after each one.
             if asked_from != Some(checkpoint) {
                 self.raft.trigger().snapshot().await.map_err(|_| CheckpointError::Stopping)?;
                 asked_from = Some(checkpoint);
@@ -254,7 +255,7 @@ impl Inner {
     }
 }
 
-/// Takes checkpoints as the log grows and as time passes, until the replica is gone.
+/// Takes checkpoints by log size and age until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
     let mut last = None;
     let mut last_at = Instant::now();

@@ -1,8 +1,8 @@
-//! openraft's log storage over [`storage::log::LogStore`].
+//! Implements openraft's log storage on top of [`storage::log::LogStore`].
 //!
-//! Votes and entries go through the store's one queue, so their IO completes in the order of submission. openraft
-//! relies on that order: it takes a completion for a watermark. Command entries are sealed already; memberships are
-//! sealed here.
+//! Votes and entries share the store's single queue, so their I/O completes in submission order. openraft relies on
+//! this, because it treats each completion as a watermark. Commands arrive already encrypted; membership entries are
+//! encrypted here.
 
 use std::fmt::Debug;
 use std::io;
@@ -22,7 +22,6 @@ use types::limits;
 use crate::membership::codec;
 use crate::raft::type_config::{Config, Entry, LeaderId, LogId, Membership, SealedCommand, Vote};
 
-/// The log of this node.
 #[derive(Clone)]
 pub(crate) struct Log {
     store: Arc<dyn LogStore>,
@@ -109,7 +108,7 @@ impl RaftLogReader<Config> for Log {
         self.read(half_open(&range), usize::MAX)
     }
 
-    /// The entries to apply. They are read in parts, so that a node far behind does not hold all of them in memory.
+    /// Streams the entries to apply in batches, so that a node that is far behind does not load them all into memory.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -151,7 +150,7 @@ impl RaftLogStorage<Config> for Log {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let (done, saved) = oneshot::channel();
-        // Nobody waits for the answer when Raft is being stopped.
+        // The receiver is gone if Raft is shutting down.
         self.store.save_vote(vote_to_store(vote), Box::new(move |result| drop(done.send(result))));
         saved.await.map_err(|_| io::Error::other("the log's writer has stopped"))?
     }

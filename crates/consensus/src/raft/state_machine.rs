@@ -1,6 +1,6 @@
-//! openraft's state machine: opens log payloads, applies them, publishes the result.
+//! The openraft state machine: decrypts log payloads, applies them and publishes the resulting state.
 //!
-//! The state is replaced as a whole after each batch of entries; readers hold the clone that they took.
+//! The published state is replaced as a whole after each batch of entries. Readers keep the clone that they obtained.
 
 use std::io;
 use std::panic::{self, AssertUnwindSafe};
@@ -24,49 +24,50 @@ use crate::raft::type_config::{
     Applied, Config, LogId, Node, SealedCommand, Snapshot, SnapshotMeta, SnapshotState, StoredMembership,
 };
 
-/// Entries that are applied before their result is published and their proposers are answered.
+/// Maximum number of entries applied before the state is published and their proposers are notified.
 const APPLY_BATCH: usize = 256;
 
 type Payload = EntryPayload<SealedCommand, NodeId, Node>;
 
-/// A state with the log index that it shows.
+/// An immutable state and its log index.
 ///
-/// A state keeps all its records in memory, also those that were replaced or deleted since. The last checkpoint does so
-/// for some minutes in any case. A task that may wait longer takes the records that it needs, and drops the state. Only
-/// the maker of a full backup keeps its state for long, to make the increments (`backup.rs`).
+/// Holding a state keeps all of its records in memory, including those that have since been replaced or deleted. The
+/// last checkpoint does this for a few minutes anyway. A task that may wait longer should extract the records it needs
+/// and drop the state. The only long-lived holder is the base for incremental backups.
 #[derive(Clone, Debug)]
 pub struct Published {
-    /// The state; a clone is O(1).
+    /// Cloning is O(1).
     pub state: State,
-    /// The index of the last log entry that is in it.
+    /// The index of the last log entry applied to the state.
     pub applied_index: u64,
-    /// No entry after this one, up to [`Self::applied_index`], has changed identity, policy or keys. The last that did
-    /// is here or before: a state that was loaded or received does not know, and takes its own index.
+    /// An upper bound on the last entry that changed identities, policies or keys: no later entry up to
+    /// [`Self::applied_index`] did. A state loaded from a checkpoint or snapshot lacks this information and uses its
+    /// own index.
     pub access_index: u64,
 }
 
 impl Published {
-    /// A state of which nothing is known but its index.
+    /// Wraps a state whose last access change is unknown.
     pub const fn new(state: State, applied_index: u64) -> Self {
         Self { state, applied_index, access_index: applied_index }
     }
 
-    /// The published state that comes after this one.
+    /// Returns the successor of this state, advancing the access index if identities, policies or keys changed.
     pub fn followed_by(&self, state: State, applied_index: u64) -> Self {
         let access_index = if state.grants_the_same_as(&self.state) { self.access_index } else { applied_index };
         Self { state, applied_index, access_index }
     }
 }
 
-/// The place where the state machine publishes its state for the rest of the node.
+/// Publishes the state machine's current state to the rest of the node.
 #[derive(Clone)]
 pub(crate) struct Publisher {
     current: Arc<ArcSwap<Published>>,
     applied: watch::Sender<u64>,
-    /// [`Published::access_index`]. Its watchers wake only when identity, policy or keys have changed.
+    /// [`Published::access_index`]. Watchers wake only when identities, policies or keys change.
     access: watch::Sender<u64>,
     pub(crate) digests: Arc<Digests>,
-    /// Tests hold a state back, so that it falls behind the log.
+    /// Lets tests pause the state machine so that it falls behind the log.
     #[cfg(test)]
     pub(crate) held: watch::Sender<bool>,
 }
@@ -88,7 +89,7 @@ impl Publisher {
         self.current.load_full()
     }
 
-    /// Waits until `index` is applied; `None` when the state machine has ended.
+    /// Waits until `index` is applied. Returns `None` if the state machine has stopped.
     pub(crate) async fn applied_at_least(&self, index: u64) -> Option<Arc<Published>> {
         let mut applied = self.applied.subscribe();
         applied.wait_for(|applied| *applied >= index).await.ok()?;
@@ -106,7 +107,7 @@ impl Publisher {
     }
 
     fn publish(&self, state: State, applied_index: u64) {
-        // The last published state is still held, so the comparison is valid.
+        // The previously published state is still alive, so the comparison is valid.
         let next = self.current().followed_by(state, applied_index);
         let access_index = next.access_index;
         self.current.store(Arc::new(next));
@@ -115,7 +116,8 @@ impl Publisher {
     }
 }
 
-/// The changes of identity, policy and keys, as they are applied on this node. It keeps nothing of the replica running.
+/// A subscription to changes of identities, policies and keys as this node applies them. It does not keep the replica
+/// running.
 pub struct AccessChanges {
     current: Arc<ArcSwap<Published>>,
     access: watch::Receiver<u64>,
@@ -129,8 +131,8 @@ impl std::fmt::Debug for AccessChanges {
 }
 
 impl AccessChanges {
-    /// Waits for a change after the last one that was told, and answers the state that holds it; `None` when the state
-    /// machine has ended.
+    /// Waits for a change after the last one returned, and returns a state that contains it. Returns `None` if the
+    /// state machine has stopped.
     pub async fn next(&mut self) -> Option<Arc<Published>> {
         loop {
             self.access.borrow_and_update();
@@ -139,19 +141,18 @@ impl AccessChanges {
                 self.seen = current.access_index;
                 return Some(current);
             }
-            // The wait may last for months, and would keep every secret of this state in memory.
+            // The wait can last for months, and must not pin this state's secrets in memory.
             drop(current);
             self.access.changed().await.ok()?;
         }
     }
 
-    /// The state as this node has it now.
+    /// Returns the current local state.
     pub fn current(&self) -> Arc<Published> {
         self.current.load_full()
     }
 }
 
-/// The state machine.
 pub(crate) struct StateMachine {
     codec: LogCodec,
     state: State,
@@ -164,7 +165,7 @@ pub(crate) struct StateMachine {
 }
 
 impl StateMachine {
-    /// Starts from what the store had as its last checkpoint.
+    /// Starts from the last checkpoint in the store.
     pub(crate) fn new(
         codec: LogCodec,
         store: Arc<dyn StateStore>,
@@ -212,37 +213,37 @@ impl StateMachine {
         let envelope = self.codec.open_command(&command.0).map_err(io::Error::other)?;
         let (proposal, revision, level) = (envelope.proposal.id, revision_of(&self.state), self.state.level());
         let before = self.state.time();
-        // A broken invariant stops the node. Without this it would end a task of openraft's, unnoticed until the next
-        // entry; what the state looks like afterwards is never published.
+        // A broken invariant must stop the node. An uncaught panic would only kill an openraft task and go unnoticed
+        // until the next entry. The state is never published after a panic.
         let applied = panic::catch_unwind(AssertUnwindSafe(|| self.state.apply(index, envelope)));
         let outcome = applied.map_err(|_| io::Error::other(format!("applying entry {index} panicked")))?;
         if revision_of(&self.state) != revision {
-            // The keyring is kept before the entry counts as applied, and before the next entry, which may be sealed
-            // under a new term.
+            // Persist the keyring before this entry counts as applied, and before the next entry, which may be
+            // encrypted under a new key term.
             self.keep(&self.state).await?;
         }
         if self.state.level() != level {
-            // The same holds for the level: a program that does not know it must see that before it reads an entry.
+            // Likewise for the level: a binary that does not support it must find out before reading any entry.
             self.note_level(self.state.level()).await?;
         }
         self.publisher.digests.applied(index, before, &self.state);
         Ok(Applied { proposal, outcome })
     }
 
-    /// Writes the level of a state down, off the runtime's threads: it is synced.
+    /// Records the level on a blocking thread, since this syncs to disk.
     async fn note_level(&self, level: Level) -> io::Result<()> {
         let known = self.level.clone();
         tasks::blocking(move || known.note(level)).await.map_err(io::Error::other)?
     }
 
-    /// Keeps the keyring of a state, off the runtime's threads: it is synced.
+    /// Persists the state's keyring on a blocking thread, since this syncs to disk.
     async fn keep(&self, state: &State) -> io::Result<()> {
         let Some(keyring) = state.keyring().cloned() else { return Ok(()) };
         let custody = self.custody.clone();
         tasks::blocking(move || custody.keep(&keyring)).await.map_err(io::Error::other)?
     }
 
-    /// The state with the place in the log that it is of.
+    /// Returns the state and its log position.
     pub(crate) fn whole(&self) -> (SnapshotMeta, State) {
         let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
         (meta, self.state.clone())
@@ -287,7 +288,7 @@ impl RaftStateMachine<Config> for StateMachine {
                 let answer = self.apply_entry(entry.log_id, &entry.payload).await?;
                 answers.extend(responder.map(|responder| (responder, answer)));
             }
-            // A proposer that has its answer may read at once: publish first.
+            // Publish first, because a proposer may read as soon as it has its response.
             self.publish();
             for (responder, answer) in answers {
                 responder.send(answer);

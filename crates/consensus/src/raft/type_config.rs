@@ -11,7 +11,7 @@ use types::{NodeId, ProposalId};
 use crate::data_dir::node_file::DataId;
 
 openraft::declare_raft_types!(
-    /// Our types, with openraft's defaults for the rest.
+    /// Conclave's Raft types. The rest are openraft's defaults.
     pub(crate) Config:
         D = SealedCommand,
         R = Option<Applied>,
@@ -20,7 +20,7 @@ openraft::declare_raft_types!(
         AsyncRuntime = crate::raft::adaptive_clock::Paced,
 );
 
-/// A node's addresses, as the membership holds them.
+/// A node's addresses, as recorded in the membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
     /// `host:port` of the peer port.
@@ -29,20 +29,20 @@ pub struct Member {
     pub client_address: String,
 }
 
-/// The entry of a node in the membership.
+/// A node's entry in the membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) member: Member,
-    /// The data directory that the id was given to, if that is known.
+    /// The data directory that the node ID is bound to, if known.
     pub(crate) data: Option<DataId>,
-    /// The ids that were removed from the cluster. openraft's membership has no place of its own for them, so each
-    /// node holds those that were known when it was last written, and all of them together are the truth.
+    /// IDs of nodes removed from the cluster. openraft's membership has no field for them, so each entry holds the IDs
+    /// known when it was last written, and their union is the complete set.
     pub(crate) removed: Arc<BTreeSet<NodeId>>,
 }
 
-/// A log payload: the proposal's id and the envelope, sealed once by the leader that appended it.
+/// A log payload: the proposal ID and the envelope, encrypted once by the leader that appended it.
 ///
-/// openraft prints entries at debug level, so both forms of text show the size and nothing else.
+/// openraft logs entries at debug level, so `Debug` and `Display` show only the size.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct SealedCommand(pub(crate) Bytes);
 
@@ -58,7 +58,7 @@ impl fmt::Display for SealedCommand {
     }
 }
 
-/// The answer of the state machine to the proposer; absent for entries that are not commands.
+/// The state machine's response to the proposer. Absent for entries that are not commands.
 #[derive(Clone)]
 pub(crate) struct Applied {
     pub(crate) proposal: ProposalId,
@@ -67,7 +67,7 @@ pub(crate) struct Applied {
 
 impl fmt::Debug for Applied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The outcome holds names.
+        // Omit the outcome, which contains resource names.
         write!(f, "Applied({})", self.proposal)
     }
 }
@@ -82,8 +82,8 @@ pub(crate) type Entry = openraft::type_config::alias::EntryOf<Config>;
 pub(crate) type Membership = openraft::Membership<NodeId, Node>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Config>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Config>;
-/// The state of a snapshot. openraft has room for one in each command that it queues, and copies commands several times
-/// for each entry: a state in there would cost more than the command.
+/// The state in a snapshot. Boxed because openraft reserves space for one in every command that it queues, and copies
+/// commands several times per entry. An inline state would dominate that cost.
 pub(crate) type SnapshotState = Box<state::State>;
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<Config, SnapshotState>;
 pub(crate) type RpcError = openraft::errors::RPCError<Config>;

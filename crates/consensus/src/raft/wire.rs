@@ -1,6 +1,6 @@
-//! `conclave.raft.v1` messages and openraft's types, both ways.
+//! Conversions between `conclave.raft.v1` messages and openraft's types.
 //!
-//! Every message that comes in is checked here for its required parts; what is missing is named.
+//! Incoming messages are validated here. The error names the missing field.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::maintenance::state_digests::HourlyDigest;
 use crate::raft::type_config::{Config, Entry, LeaderId, LogId, Member, Membership, Node, SealedCommand, Vote};
 use crate::status::{LocalStatus, PeerStatus, Role};
 
-/// A peer message without a part that it must have, or with one that makes no sense.
+/// A peer message with a missing or invalid field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("peer message: {0}")]
 pub(crate) struct Malformed(pub(crate) &'static str);
@@ -31,7 +31,7 @@ impl From<Malformed> for tonic::Status {
     }
 }
 
-/// Node ids begin at 1; 0 stands for none on the wire.
+/// Node IDs start at 1. On the wire, 0 means no node.
 pub(crate) fn is_node_id(id: NodeId) -> bool {
     id.0 != 0
 }
@@ -81,7 +81,7 @@ pub(crate) fn membership_to(membership: &Membership) -> pb::Membership {
     }
 }
 
-/// The ids that were removed, as all nodes of a membership know them together.
+/// Returns the union of the removed node IDs known to the nodes of a membership.
 pub(crate) fn removed(membership: &Membership) -> BTreeSet<NodeId> {
     membership.nodes().flat_map(|(_, node)| node.removed.iter().copied()).collect()
 }
@@ -154,7 +154,7 @@ pub(crate) fn append_from(request: pb::AppendRequest) -> Result<AppendEntriesReq
     })
 }
 
-/// The answer to one message of an append stream.
+/// Encodes the response to one message of an append stream.
 pub(crate) fn stream_result_to(result: StreamAppendResult<Config>) -> pb::AppendResponse {
     use pb::append_response::Kind;
     let (kind, log_id, vote) = match result {
@@ -178,7 +178,7 @@ pub(crate) fn stream_result_from(response: pb::AppendResponse) -> Result<StreamA
     }
 }
 
-/// The answer to a single append (a heartbeat).
+/// Encodes the response to a unary append (a heartbeat).
 pub(crate) fn append_response_to(response: AppendEntriesResponse<Config>) -> pb::AppendResponse {
     use pb::append_response::Kind;
     let (kind, log_id, vote) = match response {
@@ -287,7 +287,7 @@ pub(crate) fn keyring_to(keyring: &state::Keyring) -> pb::Keyring {
     pb::Keyring { revision: keyring.revision, sealed: bytes(&keyring.sealed), terms: bytes(&keyring.terms) }
 }
 
-/// The keyring without what only the state knows of it.
+/// Decodes a keyring. Fields that exist only in the replicated state are set to zero.
 pub(crate) fn keyring_from(keyring: pb::Keyring) -> state::Keyring {
     let pb::Keyring { revision, sealed, terms } = keyring;
     let (sealed, terms) = (Arc::from(&sealed[..]), Arc::from(&terms[..]));
@@ -327,7 +327,7 @@ pub(crate) fn status_to(status: &LocalStatus, version: &str, data: DataId) -> pb
 pub(crate) fn status_from(response: pb::LocalStatusResponse) -> Result<PeerStatus, Malformed> {
     use proto::cluster::v1::Role as Wire;
     let role = match Wire::try_from(response.role) {
-        // A sealed node has no role; this one is not shown.
+        // A sealed node has no role. This placeholder is never displayed.
         _ if response.sealed => Role::Learner,
         Ok(Wire::Leader) => Role::Leader,
         Ok(Wire::Follower) => Role::Follower,

@@ -1,9 +1,8 @@
-//! The watch over the quorum: whether a leader that a quorum follows answers this node.
+//! Quorum monitoring: tracks whether this node can reach a leader that a quorum follows.
 //!
-//! A round of the read barrier that ends well proves both. Requests make such rounds all the time; a node without
-//! requests makes one each second. When none has ended well for some elections, there is no quorum for this node:
-//! `/readyz` and `cluster status` say so, the log has one line for each change, requests are refused soon, and a leader
-//! steps down.
+//! A successful read barrier round proves both. Requests trigger such rounds constantly, and an idle node runs one
+//! every second. If none succeeds for several election timeouts, this node has lost its quorum: `/readyz` and
+//! `cluster status` report it, requests fail fast, and a leader steps down. Each transition is logged once.
 
 use std::sync::{Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
@@ -17,18 +16,20 @@ use crate::raft::adaptive_clock;
 use crate::raft::type_config::{LeaderId, LogId, Vote};
 use crate::replica::Inner;
 
-/// Age of the last round after which a new one is made.
+/// Probe if the last successful round is older than this.
 const ASK_AFTER: Duration = Duration::from_secs(1);
-/// Time for a round that was made to find out.
+/// Timeout for a probe round.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause after a round that has failed.
+/// Delay after a failed round.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// Time beyond a deadline after which this node has been asleep, and has missed nothing but its own time.
+/// Overshooting a deadline by more than this means that the node itself was suspended, which says nothing about the
+/// quorum.
 const OVERSLEPT: Duration = Duration::from_secs(1);
-/// The candidate of a vote by which a leader steps down. No node has this id, and every other id is higher.
+/// The fictitious candidate that a leader votes for in order to step down. No node has this ID, and all real IDs are
+/// higher.
 const NOBODY: NodeId = NodeId(0);
 
-/// The state of the quorum as this node knows it.
+/// This node's view of the quorum.
 pub(crate) struct Quorum {
     patience: Duration,
     seen: Mutex<Seen>,
@@ -36,24 +37,24 @@ pub(crate) struct Quorum {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Seen {
-    /// The beginning of the last round that has ended well.
+    /// When the last successful round started.
     confirmed: Instant,
     lost: bool,
 }
 
 impl Quorum {
-    /// There is none after so long without an answer. A node without requests asks only now and then.
+    /// The quorum counts as lost after `patience` without a successful round. The value is raised if necessary, because
+    /// an idle node probes only periodically.
     pub(crate) fn new(patience: Duration) -> Self {
         let patience = patience.max(ASK_AFTER + ASK_TIMEOUT);
         Self { patience, seen: Mutex::new(Seen { confirmed: Instant::now(), lost: false }) }
     }
 
-    /// Returns whether none has answered for too long.
     pub(crate) fn is_lost(&self) -> bool {
         self.look(|seen| seen.lost)
     }
 
-    /// Takes notice of a round that has ended well.
+    /// Records a successful round.
     pub(crate) fn confirm(&self, began: Instant) {
         let found = self.look(|seen| {
             seen.confirmed = seen.confirmed.max(began);
@@ -64,12 +65,12 @@ impl Quorum {
         }
     }
 
-    /// Time when the quorum counts as lost unless a round ends well before.
+    /// Returns when the quorum will count as lost unless a round succeeds first.
     fn deadline(&self) -> Instant {
         self.look(|seen| seen.confirmed) + adaptive_clock::stretch(self.patience)
     }
 
-    /// Takes notice that the deadline has passed.
+    /// Marks the quorum as lost.
     fn lose(&self) {
         if !self.look(|seen| std::mem::replace(&mut seen.lost, true)) {
             tracing::warn!(
@@ -80,12 +81,12 @@ impl Quorum {
     }
 
     fn look<T>(&self, look: impl FnOnce(&mut Seen) -> T) -> T {
-        // A panic leaves what was seen.
+        // Poisoning is harmless: the value stays valid after a panic.
         look(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-/// Looks for the quorum until the replica is gone.
+/// Monitors the quorum until the replica is dropped.
 pub(crate) async fn watch(inner: Weak<Inner>) {
     while let Some(inner) = inner.upgrade().filter(|inner| !inner.has_stopped()) {
         let pause = inner.look_for_quorum().await;
@@ -95,10 +96,10 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
 }
 
 impl Inner {
-    /// Makes a round if there was none lately; the pause until the next look.
+    /// Runs a round unless one succeeded recently. Returns the delay until the next probe.
     async fn look_for_quorum(&self) -> Duration {
         if !self.is_of_a_cluster() {
-            // A node without a cluster has no quorum to lose.
+            // A node that is not in a cluster has no quorum to lose.
             self.quorum.confirm(Instant::now());
             return ASK_AFTER;
         }
@@ -122,11 +123,12 @@ impl Inner {
         RETRY_PAUSE
     }
 
-    /// Ends the leadership of this node if it leads.
+    /// Steps down if this node is the leader.
     ///
-    /// openraft leaves a leader in office until it hears of a higher vote. So this node votes, in the next term, for a
-    /// candidate that does not exist: it follows nobody then, its followers hear no heartbeats and may elect, and every
-    /// leader of that term or a later one has a higher vote still. openraft refuses while a quorum acknowledges.
+    /// openraft keeps a leader in place until it sees a higher vote, so this node votes for a nonexistent candidate in
+    /// the next Raft term. It then has no leader, its followers stop receiving heartbeats and can hold an election, and
+    /// any leader of that term or a later one has a higher vote still. openraft rejects the vote while a quorum is
+    /// acknowledging this leader.
     async fn step_down(&self) {
         let Vote { leader_id, .. } = {
             let server = self.server.borrow_watched();
@@ -137,7 +139,7 @@ impl Inner {
         };
         let request = VoteRequest {
             vote: Vote { leader_id: LeaderId { term: leader_id.term + 1, node_id: NOBODY }, committed: false },
-            // No voter has a longer log than this candidate claims, whatever is being appended.
+            // Claim a log longer than any voter's, whatever is being appended.
             last_log_id: Some(LogId::new(leader_id, u64::MAX)),
             leadership_transfer: false,
         };
@@ -163,7 +165,7 @@ mod tests {
         assert!(quorum.is_lost());
         quorum.lose();
         assert!(quorum.is_lost());
-        // A round that began before others and ended after them is as good, and takes nothing back.
+        // A round that completes out of order still counts, and does not move the deadline back.
         quorum.confirm(start - Duration::from_millis(1));
         assert!(!quorum.is_lost());
         assert!(quorum.deadline() >= start + Duration::from_secs(4));

@@ -1,14 +1,14 @@
-//! The read barrier: one round for all reads that wait.
+//! The read barrier: linearizable reads using Raft's read index, batched so that all waiting reads share one round.
 //!
-//! A read is linearizable when it sees every write that was acknowledged before it began. The node asks for a read
-//! index (the leader by confirming its leadership with a quorum, a follower by asking the leader), then waits until
-//! that index is applied here.
+//! A read is linearizable if it sees every write acknowledged before it began. The node obtains a read index (a leader
+//! by confirming its leadership with a quorum, a follower by asking the leader) and waits until it has applied that
+//! index.
 //!
 //! # Correctness
-//! A round asks for its index after it has collected its reads, so each of them began before. Reads that arrive
-//! while a round is under way join the next one, never the one under way: its index may be older than a write that
-//! they must see. A new leader's index is at least that of the first entry of its term, which is not committed before
-//! everything that any leader acknowledged earlier is.
+//! A round requests its index only after collecting its reads, so all of them began before the request. Reads that
+//! arrive while a round is in flight must join the next one, because the current round's index may predate a write that
+//! they have to see. A new leader's read index is at least the index of the first entry of its Raft term, which commits
+//! only after everything acknowledged by earlier leaders.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -26,38 +26,38 @@ use crate::raft::state_machine::{Published, Publisher};
 use crate::read::stale::Marks;
 use crate::replica::Inner;
 
-/// The barrier could not be passed before the deadline: no leader, or no quorum.
+/// The read barrier was not passed before the deadline, for lack of a leader or a quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no quorum confirmed a read index in time")]
 pub struct NoQuorum;
 
-/// Time for one round.
+/// Timeout for one round.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time for one round and its waiting reads, while this node has no quorum.
+/// Timeout for a round and its waiting reads while this node has no quorum.
 const HOPELESS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause after a round that failed, so that a node without a leader does not spin.
+/// Delay after a failed round, so that a node without a leader does not spin.
 const FAILED_ROUND_PAUSE: Duration = Duration::from_millis(20);
-/// Reads that a round takes from the queue at once.
+/// Maximum number of reads dequeued in one call.
 const TAKEN_AT_ONCE: usize = 1_024;
 
-/// The result of a round.
+/// The result of a read index round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Round {
-    /// Time when the round asked for its index.
+    /// When the round requested its index.
     pub(crate) began: Instant,
-    /// Every write acknowledged before `began` is at or below it.
+    /// Every write acknowledged before `began` is at or below this index.
     pub(crate) index: u64,
-    /// No entry after it, up to `index`, has changed identity, policy or keys.
+    /// No entry after this one, up to `index`, changes identities, policies or keys.
     pub(crate) access_index: u64,
 }
 
-/// A caller that waits for a round.
+/// A caller waiting for a round.
 enum Waiter {
-    /// A follower, which waits for the index itself.
+    /// A follower, which needs only the index.
     Index(oneshot::Sender<Round>),
-    /// A read on this node.
+    /// A local linearizable read.
     State(oneshot::Sender<Arc<Published>>),
-    /// A read on this node that may be content with less than the index.
+    /// A local stale read, which may not need the index to be applied.
     Stale(oneshot::Sender<Round>),
 }
 
@@ -70,13 +70,13 @@ impl Waiter {
     }
 }
 
-/// The queue of reads that wait for a round. Local reads and those of followers share the rounds.
+/// The queue of reads waiting for a round. Local reads and follower requests share rounds.
 pub(crate) struct ReadIndexRounds {
     waiting: mpsc::Sender<Waiter>,
     marks: Mutex<Marks>,
 }
 
-/// The other end, for [`run_rounds`].
+/// The receiving end of the queue, consumed by [`run_rounds`].
 pub(crate) struct Waiting(mpsc::Receiver<Waiter>);
 
 impl ReadIndexRounds {
@@ -85,23 +85,23 @@ impl ReadIndexRounds {
         (Self { waiting, marks: Mutex::default() }, Waiting(rounds))
     }
 
-    /// An index such that every write acknowledged before this call is at or below it.
+    /// Returns an index that covers every write acknowledged before this call.
     pub(crate) async fn read_index(&self, deadline: Instant) -> Result<u64, NoQuorum> {
         self.join(Waiter::Index, deadline).await.map(|round| round.index)
     }
 
-    /// The result of a round that begins after this call.
+    /// Returns the result of a round that starts after this call.
     pub(crate) async fn round(&self, deadline: Instant) -> Result<Round, NoQuorum> {
         self.join(Waiter::Stale, deadline).await
     }
 
-    /// Runs `look` on the results of all rounds until now.
+    /// Runs `look` on the results of past rounds.
     pub(crate) fn marks<T>(&self, look: impl FnOnce(&mut Marks) -> T) -> T {
-        // A panic leaves marks that are true, if fewer.
+        // Poisoning is harmless: a panic can lose marks, but the remaining ones are valid.
         look(&mut self.marks.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// A state that holds every write acknowledged before this call.
+    /// Returns a state that contains every write acknowledged before this call.
     async fn state(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
         self.join(Waiter::State, deadline).await
     }
@@ -113,11 +113,11 @@ impl ReadIndexRounds {
     }
 }
 
-/// Runs rounds until the replica is gone.
+/// Runs rounds until the replica is dropped.
 pub(crate) async fn run_rounds(inner: Weak<Inner>, Waiting(mut queue): Waiting) {
     let mut waiters = Vec::new();
     while queue.recv_many(&mut waiters, TAKEN_AT_ONCE).await > 0 {
-        // Requests that have arrived with the first one are read before the round, and share it.
+        // Yield so that requests that arrived together with the first one can share its round.
         tokio::task::yield_now().await;
         while let Ok(waiter) = queue.try_recv() {
             waiters.push(waiter);
@@ -136,12 +136,12 @@ pub(crate) async fn run_rounds(inner: Weak<Inner>, Waiting(mut queue): Waiting) 
                 break;
             }
             if inner.quorum.is_lost() && first.elapsed() >= HOPELESS_TIMEOUT {
-                // The reads are refused now, while they still have time to ask another node.
+                // Fail the reads now, while clients still have time to try another node.
                 waiters.clear();
                 break;
             }
             tokio::time::sleep(FAILED_ROUND_PAUSE).await;
-            // The next attempt asks anew, so reads that have arrived since may join it.
+            // The retry requests a new index, so reads that arrived in the meantime can join it.
             while let Ok(waiter) = queue.try_recv() {
                 waiters.push(waiter);
             }
@@ -149,13 +149,13 @@ pub(crate) async fn run_rounds(inner: Weak<Inner>, Waiting(mut queue): Waiting) 
     }
 }
 
-/// Gives followers the index, and local reads the state once it is applied here.
+/// Completes the waiters: followers get the index, and local reads get the state once the index is applied.
 fn answer(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
     let current = publisher.current();
     let index = round.index;
     let applied = current.applied_index >= index;
     let mut reads = Vec::new();
-    // A waiter that gave up does not want the answer.
+    // A send fails only if the waiter has been cancelled.
     for waiter in waiters {
         match waiter {
             Waiter::Index(waiter) | Waiter::Stale(waiter) => drop(waiter.send(round)),
@@ -166,7 +166,7 @@ fn answer(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
     if reads.is_empty() {
         return;
     }
-    // The next round does not wait for this one's entries to be applied.
+    // Wait in a separate task, so that the next round can start before these entries are applied.
     let publisher = publisher.clone();
     tasks::spawn(async move {
         let applied = tokio::time::timeout(limits::REQUEST_DEADLINE, publisher.applied_at_least(index));
@@ -178,11 +178,11 @@ fn answer(publisher: &Publisher, round: Round, waiters: Vec<Waiter>) {
 }
 
 impl Inner {
-    /// Passes the barrier and takes one state for the whole request.
+    /// Passes the read barrier and returns one state to use for the whole request.
     pub(crate) async fn read_barrier(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
         if cfg!(feature = "unsafe-without-read-barrier") {
             let current = self.publisher.current();
-            // A node that knows of no cluster yet would turn everybody away, and none would come about.
+            // Before bootstrap, the local state would reject every caller and the cluster could never be created.
             if current.state.cluster().is_some() {
                 return Ok(current);
             }
@@ -190,7 +190,8 @@ impl Inner {
         self.abreast(deadline).await
     }
 
-    /// A state that holds every write acknowledged before this call, in every build.
+    /// Returns a state that contains every write acknowledged before this call, even in builds that disable the read
+    /// barrier.
     pub(crate) async fn abreast(&self, deadline: Instant) -> Result<Arc<Published>, NoQuorum> {
         let state = self.rounds.state(deadline).await?;
         if !self.caught_up.load(Ordering::Relaxed) && !self.caught_up.swap(true, Ordering::Relaxed) {
@@ -199,10 +200,10 @@ impl Inner {
         Ok(state)
     }
 
-    /// Returns whether a read still waits that this node may serve.
+    /// Drops the waiters that this node cannot serve and returns whether any remain.
     ///
-    /// A follower is answered by the leader only. When that was this node and is not any more, the follower must ask
-    /// anew: it may be the next leader, and would wait for itself.
+    /// Only the leader serves followers. If this node has lost leadership, the follower must retry: it may be the next
+    /// leader, and would otherwise wait for itself.
     fn has_waiters(&self, waiters: &mut Vec<Waiter>) -> bool {
         if !self.is_of_a_cluster() || self.has_stopped() {
             waiters.clear();
@@ -215,7 +216,7 @@ impl Inner {
         !waiters.is_empty()
     }
 
-    /// One round; `None` when it failed and may be tried again.
+    /// Runs one round. Returns `None` if it failed and can be retried.
     async fn read_index_round(&self, access: bool) -> Option<Round> {
         let timeout = adaptive_clock::stretch(if self.quorum.is_lost() { HOPELESS_TIMEOUT } else { ROUND_TIMEOUT });
         tokio::time::timeout(timeout, self.ask_read_index(access)).await.ok().flatten()
@@ -225,10 +226,11 @@ impl Inner {
         let leader = self.leader()?;
         let began = Instant::now();
         if leader == self.id {
-            // Heartbeats a quorum anew; at least the index of the first entry of this leader's term.
+            // Confirms leadership with a new round of heartbeats. The index is at least that of the first entry of this
+            // leader's term.
             let (read, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
-            // The leader knows the access index only once it has applied these entries, and then its state has all of
-            // them anyway.
+            // The leader knows the access index only after applying these entries, and by then its state contains all
+            // of them anyway.
             return Some(Round { began, index: read.index(), access_index: read.index() });
         }
         let mut client = self.peer_client(leader, Traffic::Forward)?;
@@ -238,7 +240,7 @@ impl Inner {
         answered(response.is_witness);
         match response.result? {
             pb::read_index_response::Result::Index(index) => {
-                // A leader of a version before says nothing.
+                // Leaders running an older release do not set this field.
                 let known = (1..=index).contains(&response.access_index);
                 Some(Round { began, index, access_index: if known { response.access_index } else { index } })
             }

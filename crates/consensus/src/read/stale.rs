@@ -1,26 +1,27 @@
-//! Stale reads: the data of a secret may be old, identity, policy and keys never.
+//! Bounded-staleness reads: secret data may be stale, but identities, policies and keys never are.
 //!
-//! A stale read passes the same round as every other and learns two indices from it: the read index, and the access
-//! index, which is the last entry up to there that has changed identity, policy or keys. The read waits for the access
-//! index in any case. Of the data it waits for as much as its bound demands: for the index of a round that began no
-//! longer ago than that. So it is spared one thing, the wait for entries that this node has not applied yet. Without a
-//! quorum it is refused like every other read. A bound that this node cannot keep yet is waited for, and at worst the
-//! read becomes a linearizable one.
+//! A stale read joins the same round as any other read and gets two indexes from it: the read index, and the *access
+//! index*, which is the last entry up to the read index that changed identities, policies or keys. The read always
+//! waits for the access index. For data, it waits only for the index of a round that is recent enough for its staleness
+//! bound. All it saves is the wait for entries that this node has not applied yet, and without a quorum it fails like
+//! any other read. If this node cannot meet the bound yet, the read waits, and at worst becomes linearizable.
 //!
-//! The access index costs no record on disk: the leader sees whether the persistent maps behind identity, policy and
-//! keys are still the same ones. A state that was loaded or received takes its own index, which can only be too high.
+//! The access index is not stored on disk. The leader detects changes by checking whether the persistent maps for
+//! identities, policies and keys are still the same objects. A state loaded from a checkpoint or snapshot uses its own
+//! index, which can only be too high.
 //!
 //! # Correctness
-//! * A state at or above the access index of a round holds every change of access that was acknowledged before the
-//!   round began: all entries between that index and the read index are of other kinds.
-//! * A state at or above the read index of a round holds every write that was acknowledged before that round began,
-//!   whatever became of its leader since. Its age is counted from there, to the beginning of the read's own round.
-//! * Ages are of the monotonic clock, which stands still while the machine is suspended.
+//! * A state at or above a round's access index contains every access change acknowledged before the round began,
+//!   because no entry between that index and the read index is an access change.
+//! * A state at or above a round's read index contains every write acknowledged before the round began, whatever has
+//!   happened to the leader since. Its age is measured from the start of that round to the start of the read's own
+//!   round.
+//! * Ages use the monotonic clock, which does not advance while the machine is suspended.
 //!
-//! # There is no lease here
-//! openraft takes the index of a read before it asks whether the leader leads, and by a lease it is the same index. The
-//! access index needs the quorum's answer anyway. So a lease would spare nothing, and a `lease` read is served by
-//! [`Replica::read_barrier`]. It keeps its own name, switch and permission in case that changes.
+//! # No lease reads
+//! openraft picks the read index before confirming leadership, and a lease would yield the same index. The access index
+//! needs the quorum's confirmation anyway. A lease would therefore save nothing, and `lease` reads are served by
+//! [`Replica::read_barrier`]. The mode keeps its own name, setting and permission in case that changes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,29 +31,29 @@ use crate::raft::state_machine::Published;
 use crate::read::read_index::{NoQuorum, Round};
 use crate::replica::{Inner, Replica};
 
-/// Rounds that are remembered. When there are more, some are forgotten: ages get coarser, never too small.
+/// Maximum number of rounds retained. Beyond this they are thinned out, which makes ages coarser but never too small.
 const MARKS: usize = 256;
-/// Number of marks that are left then, or fewer.
+/// Approximate upper bound on the number of marks left after thinning.
 const INTERVALS: u32 = 128;
-/// Time that the leader waits for its own state when it is asked for the access index.
+/// How long the leader waits for its own state to catch up when asked for the access index.
 const ACCESS_WAIT: Duration = Duration::from_millis(50);
 
-/// A state whose identity, policies and keys are current and whose data may be older.
+/// A state whose identities, policies and keys are current, but whose data may be stale.
 #[derive(Clone, Debug)]
 pub struct StaleState {
-    /// The state, one for everything that the request needs.
+    /// The state to use for the whole request.
     pub published: Arc<Published>,
-    /// Greatest age of the data: the state holds every write that was acknowledged so long before the read began.
+    /// Upper bound on staleness: the state contains every write acknowledged at least this long before the read began.
     pub age: Duration,
 }
 
 impl Replica {
-    /// A state that holds every change of identity, policy and keys acknowledged before this call, and every other
-    /// write acknowledged `max_age` before it. This node waits until it has one, at worst as long as
-    /// [`Self::read_barrier`].
+    /// Returns a state that contains every change to identities, policies and keys acknowledged before this call, and
+    /// every other write acknowledged at least `max_age` before it. Waits at most as long as [`Self::read_barrier`]
+    /// would.
     ///
     /// # Errors
-    /// [`NoQuorum`] when no indices could be had, or were not applied here, before the deadline.
+    /// Returns [`NoQuorum`] if the indexes could not be obtained and applied before the deadline.
     pub async fn read_stale(&self, max_age: Duration, deadline: Instant) -> Result<StaleState, NoQuorum> {
         self.inner.read_stale(max_age, deadline).await
     }
@@ -69,8 +70,8 @@ impl Inner {
         Ok(StaleState { published, age })
     }
 
-    /// The access index that belongs to a read index, as this leader knows it once it has applied that. When this
-    /// takes long, the read index itself, which is always high enough.
+    /// Returns the access index for the read index `index`, which this leader knows once it has applied `index`. If
+    /// that takes too long, falls back to `index` itself, which is always safe.
     pub(crate) async fn access_index(&self, index: u64) -> u64 {
         match tokio::time::timeout(ACCESS_WAIT, self.publisher.applied_at_least(index)).await {
             Ok(Some(state)) => state.access_index.min(index),
@@ -79,11 +80,11 @@ impl Inner {
     }
 }
 
-/// The results of this node's rounds, the older ones first; both moments and indices increase.
+/// The results of past rounds, oldest first. Both times and indexes increase.
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
     marks: VecDeque<Mark>,
-    /// The distance between all marks but the newest; zero until there are too many.
+    /// Minimum spacing between marks, except for the newest. Zero until there are too many.
     spacing: Duration,
 }
 
@@ -95,7 +96,7 @@ struct Mark {
 }
 
 impl Marks {
-    /// Remembers a round. Of those that are applied already only the last one is of use.
+    /// Records a round. Of the marks that are already applied, only the latest is retained.
     pub(crate) fn add(&mut self, round: Round, applied: u64) {
         let Round { began: at, index, .. } = round;
         let before_last = self.marks.len().checked_sub(2).map(|position| self.marks[position].at);
@@ -116,7 +117,7 @@ impl Marks {
         }
     }
 
-    /// Forgets about half of them, so that the rest are equally far apart. The oldest and the newest stay.
+    /// Drops about half of the marks, leaving the rest evenly spaced. The oldest and newest are always retained.
     fn thin_out(&mut self) {
         let (Some(oldest), Some(newest)) = (self.marks.front().copied(), self.marks.back().copied()) else { return };
         self.spacing = (newest.at - oldest.at) / INTERVALS;
@@ -128,18 +129,18 @@ impl Marks {
         });
     }
 
-    /// The mark that a state must have reached to be at most `max_age` old when the round began.
+    /// Returns the mark that a state must have reached to be at most `max_age` old at the start of `round`.
     fn needed(&self, round: Round, max_age: Duration) -> Mark {
         let young = |mark: &&Mark| mark.index < round.index && mark.age(round) <= max_age;
         self.marks.iter().find(young).copied().unwrap_or(Mark { at: round.began, index: round.index })
     }
 
-    /// The age, when the round began, of a state of index `applied` that has reached the mark `needed`.
+    /// Returns the age, at the start of `round`, of a state at index `applied` that has reached the mark `needed`.
     fn age(&self, round: Round, needed: Mark, applied: u64) -> Duration {
         if applied >= round.index {
             return Duration::ZERO;
         }
-        // The newest of them may be forgotten by now, but not what was needed.
+        // The latest applied mark may have been thinned out by now, but `needed` still bounds the age.
         let known = self.marks.iter().rev().find(|mark| mark.index <= applied);
         known.map_or(needed.age(round), |mark| mark.age(round).min(needed.age(round)))
     }
@@ -155,7 +156,7 @@ impl Mark {
 mod tests {
     use super::*;
 
-    /// Rounds at moments that are made up.
+    /// Simulates rounds at chosen times.
     struct Rounds {
         start: Instant,
         marks: Marks,
@@ -174,7 +175,7 @@ mod tests {
             self.marks.add(self.round(at_ms, index), applied);
         }
 
-        /// The needed mark at that moment, and the age of a state that has just reached it.
+        /// Returns the index required at that time, and the age of a state that has just reached it.
         fn needed(&mut self, at_ms: u64, index: u64, max_age_ms: u64) -> (u64, u128) {
             let round = self.round(at_ms, index);
             self.marks.add(round, 0);
@@ -216,7 +217,7 @@ mod tests {
         rounds.add(0, 7, 7);
         rounds.add(9_000, 7, 7);
         assert_eq!(rounds.needed(9_500, 8, 1_000), (7, 500));
-        // A leader that is behind says less than is known, which does not make it wrong.
+        // A lagging leader reports a lower index than is already known, which is still valid.
         rounds.add(9_700, 6, 7);
         assert_eq!(rounds.needed(9_800, 9, 100), (8, 100));
     }
@@ -241,7 +242,7 @@ mod tests {
             assert!(rounds.marks.marks.len() <= MARKS);
         }
         assert!(rounds.marks.marks.iter().all(|mark| mark.at == rounds.round(mark.index - 100, 0).began));
-        // The whole time is covered, in steps of a hundredth or so.
+        // The whole period is covered, in steps of about one percent.
         for max_age_ms in (1_000..10_000).step_by(1_000) {
             let (index, age) = rounds.needed(10_000, 20_000, max_age_ms);
             assert_eq!(u128::from(10_000 - (index - 100)), age);

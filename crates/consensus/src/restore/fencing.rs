@@ -1,18 +1,19 @@
-//! Members of the life before a founding, and their end.
+//! Fencing of nodes from the epoch before a restore.
 //!
-//! A cluster that was founded anew from a backup has the id and the keys of the life before. Nodes of that life may
-//! come back at any time: they would elect a leader among themselves, and clients would write to both. So every call
-//! between nodes names the life that the caller is of, and each node tells the former members that theirs has ended,
-//! for as long as the cluster lives. A node that hears it writes that down and ends for good.
+//! A cluster restored from a backup has the same ID and keys as the previous epoch. Nodes from that epoch can come back
+//! at any time and elect their own leader, and clients would then write to both clusters. Every peer request therefore
+//! names the sender's lineage, and for the lifetime of the cluster each node keeps notifying the former members that
+//! their epoch is over. A notified node writes a tombstone and shuts down permanently.
 //!
-//! # Errors of people
-//! A backup may be restored while the cluster lives, where its nodes cannot be reached. They do not end when they hear
-//! of it later. A node goes on if it has a quorum, and its life has outlasted the founding: at its start its data had a
-//! command that is younger, or a member has run for longer than the new life is old. The nodes of the new life say so
-//! then, and its rotations and deletions stay held.
+//! # Operator error
+//! A backup may be restored while the original cluster is still running but unreachable. Its nodes must not shut down
+//! when they are notified later. A node keeps running if it has a quorum and its epoch outlived the restore: either its
+//! data contained a command newer than the restore when it started, or some member has been running for longer than the
+//! new epoch has existed. The nodes of the new epoch then report the conflict, and their rotations and deletions remain
+//! suspended.
 //!
-//! # What remains
-//! Former nodes that are never reached serve their own clients.
+//! # Limitations
+//! Former nodes that are never reached continue to serve their own clients.
 
 use std::collections::BTreeSet;
 use std::sync::{PoisonError, Weak};
@@ -32,20 +33,20 @@ use crate::raft::type_config::{Member, Node};
 use crate::replica::{Inner, Replica};
 use crate::status::STATUS_TIMEOUT;
 
-/// The metadata of a call that names the life of the cluster that its sender is of. It is absent in the first one.
+/// Metadata key for the sender's lineage, which identifies its cluster epoch. Absent in the first epoch.
 pub(crate) const LINEAGE_METADATA: &str = "conclave-lineage";
 
-/// Pause between two rounds of calls.
+/// Interval between rounds of notifications.
 const TELL_EVERY: Duration = Duration::from_secs(5);
 
 impl Replica {
-    /// Client address of a node that serves although the cluster was founded anew without it, if one was found.
+    /// Returns the client address of a node from the previous epoch that is still serving, if one was found.
     pub fn rival(&self) -> Option<String> {
         self.inner.rival.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-/// Tells former members that the cluster went on, until the replica is gone.
+/// Notifies former members that they have been superseded, until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>) {
     loop {
         tokio::time::sleep(TELL_EVERY).await;
@@ -58,7 +59,7 @@ pub(crate) async fn run(inner: Weak<Inner>) {
 }
 
 impl Inner {
-    /// Refuses the call of a node that is of another life of the cluster.
+    /// Rejects a request from a node in another cluster epoch.
     pub(crate) fn must_be_of_this_life(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let own = self.publisher.current().state.lineage();
         let named = metadata.get(LINEAGE_METADATA);
@@ -67,7 +68,7 @@ impl Inner {
             (Some(named), Some(own)) => named.to_str().ok().and_then(Lineage::from_text) == Some(own),
             _ => false,
         };
-        // A node that joins learns from its leader which life it is of.
+        // A joining node learns its epoch from the leader.
         if is_same || self.members().is_empty() {
             return Ok(());
         }
@@ -77,7 +78,7 @@ impl Inner {
     pub(crate) async fn tell_former_members(&self) {
         let published = self.publisher.current();
         let Some(founding) = published.state.founding().filter(|_| !self.quorum.is_lost()) else { return };
-        // The address of a former node may be that of a new one.
+        // A new node may have reused a former node's address.
         let own: BTreeSet<String> = self.members().into_values().map(|member| member.peer_address).collect();
         let mut calls = Vec::new();
         for former in founding.former.iter().filter(|former| !own.contains(&*former.peer_address)) {
@@ -95,7 +96,8 @@ impl Inner {
         *known = rival;
     }
 
-    /// Tells one former member; its address if it goes on serving, and `None` without an answer.
+    /// Notifies one former member. Returns its client address if it keeps serving, an empty string if it does not, and
+    /// `None` if there is no response.
     async fn tell(&self, founding: &Founding, former: &FormerMember) -> Option<String> {
         let member = Member { peer_address: former.peer_address.to_string(), client_address: String::new() };
         let node = Node { member, ..Node::default() };
@@ -111,7 +113,8 @@ impl Inner {
         answer.ok().map(|answer| answer.into_inner().serves_at)
     }
 
-    /// Takes notice that the cluster was founded anew without this node, and ends it unless its own life goes on.
+    /// Handles a notification that the cluster was restored without this node. Evicts the node unless its own epoch is
+    /// still live.
     pub(crate) async fn hear_of_founding(&self, told: &pb::SupersedeRequest) -> pb::SupersedeResponse {
         let published = self.publisher.current();
         let is_own = Lineage::from_bytes(&told.lineage) == published.state.lineage();
@@ -129,7 +132,7 @@ impl Inner {
         pb::SupersedeResponse::default()
     }
 
-    /// Returns whether this node, or another member that answers, has a quorum and has run for so long.
+    /// Returns whether this node or a reachable voter has a quorum and has been running for at least `age`.
     async fn has_lived_for(&self, age: Duration) -> bool {
         let own = self.status();
         if !own.quorum {

@@ -1,8 +1,8 @@
-//! The data directory of the first node of a cluster that was founded from a saved state.
+//! Creates the data directory for the first node of a cluster that is bootstrapped from a backup.
 //!
-//! The node begins as one that has written a checkpoint and purged its log behind it. It is the only member, under an
-//! id that no node of the cluster ever had, and in a term above all that are known. So nothing that a former node has
-//! voted or promised can concern it.
+//! The node starts as if it had written a checkpoint and purged the log behind it. It is the only member, has an ID
+//! that the cluster has never used, and is in a Raft term above all known ones, so no vote or promise by a former node
+//! can affect it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -19,26 +19,22 @@ use crate::membership::codec;
 use crate::raft::type_config::{Member, Membership, Node};
 use crate::raft::wire;
 
-/// Ids of one life of a cluster. The next life begins with the next hundred, since nodes may have been added that no
-/// saved state tells of.
+/// Number of node IDs per epoch. Each epoch starts at the next hundred, because nodes may have been added after the
+/// backups were taken.
 const IDS_OF_A_LIFE: u64 = 100;
 
-/// A data directory that could not be made.
+/// Why the data directory could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum FoundError {
-    /// The state was not made by a founding.
     #[error("the state is not that of a founding")]
     NotFounded,
-    /// The members in the saved state cannot be read.
     #[error("the members in the saved state cannot be read")]
     Members,
-    /// The log cannot be written.
     #[error("the log cannot be written")]
     Log(#[from] LogError),
-    /// The checkpoint cannot be written.
     #[error("the checkpoint cannot be written")]
     State(#[from] StateStoreError),
-    /// The file that names the owner cannot be written.
+    /// The marker file cannot be written.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     /// The vote cannot be written.
@@ -46,7 +42,7 @@ pub enum FoundError {
     Io(#[from] io::Error),
 }
 
-/// The nodes of a cluster and their term, as saved states tell of them.
+/// A cluster's nodes and Raft term, as recorded in backups.
 #[derive(Clone, Debug, Default)]
 pub struct Remains {
     members: BTreeMap<NodeId, Member>,
@@ -55,10 +51,7 @@ pub struct Remains {
 }
 
 impl Remains {
-    /// Reads the head of a saved state.
-    ///
-    /// # Errors
-    /// [`FoundError::Members`].
+    /// Reads the membership and Raft term from a backup's header.
     pub fn of(head: &Head) -> Result<Self, FoundError> {
         let membership = codec::decode(&head.membership);
         let membership = membership.map_err(|_| FoundError::Members)?;
@@ -66,7 +59,7 @@ impl Remains {
         Ok(Self { members, removed: wire::removed(&membership), term: head.last.term })
     }
 
-    /// All that two saved states tell. Where both know a member, the later state counts, which is `self`.
+    /// Merges in the record from an earlier backup. For members that appear in both, `self` takes precedence.
     #[must_use]
     pub fn and(mut self, mut earlier: Self) -> Self {
         self.removed.append(&mut earlier.removed);
@@ -78,12 +71,11 @@ impl Remains {
         Self { term: self.term.max(earlier.term), ..self }
     }
 
-    /// The members.
     pub fn members(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.members.iter().map(|(id, member)| (*id, member))
     }
 
-    /// The members, as the next life remembers them.
+    /// Returns the members in the form in which the next epoch records them.
     pub fn former(&self) -> Vec<FormerMember> {
         let former = |(node, member): (NodeId, &Member)| FormerMember {
             node,
@@ -92,19 +84,20 @@ impl Remains {
         self.members().map(former).collect()
     }
 
-    /// The id of the first node of the next life.
+    /// Returns the ID of the next epoch's first node.
     pub fn next_id(&self) -> NodeId {
         NodeId(self.ids_of_last_life().1.saturating_add(1))
     }
 
-    /// The first and the last id of the life that has ended.
+    /// Returns the first and last node ID of the previous epoch.
     fn ids_of_last_life(&self) -> (u64, u64) {
         let highest = self.members.keys().chain(&self.removed).max().map_or(1, |id| id.0.max(1));
         let before = (highest - 1) / IDS_OF_A_LIFE * IDS_OF_A_LIFE;
         (before + 1, before.saturating_add(IDS_OF_A_LIFE))
     }
 
-    /// The ids that no node gets again: all that are known, and those that may have been given since.
+    /// Returns the IDs that must never be reused: all known IDs, and those that may have been assigned since the
+    /// backup.
     fn ids(&self) -> BTreeSet<NodeId> {
         let (first, last) = self.ids_of_last_life();
         let known = self.members.keys().chain(&self.removed).copied();
@@ -112,13 +105,13 @@ impl Remains {
     }
 }
 
-/// Makes the data directory of the first node of a life, durable on return, and answers the node's id.
+/// Durably creates the data directory of an epoch's first node and returns the node's ID.
 ///
-/// The directory must be empty but for files that are no node's, such as a keyring. The barrier must be that of the
-/// state.
+/// `dir` must contain no node data, but may contain other files such as a keyring. `barrier` must be the encryption
+/// barrier that belongs to `state`.
 ///
 /// # Errors
-/// [`FoundError`] names the part that could not be made. The directory is of no use then.
+/// After a failure the directory is unusable.
 pub fn found_node(
     dir: &Path,
     barrier: &Arc<Barrier>,
@@ -144,7 +137,7 @@ pub fn found_node(
     Ok(node)
 }
 
-/// Writes a vote, and all that was given to the log before it.
+/// Persists a vote, and with it everything submitted to the log earlier.
 fn save_vote(log: &SegmentLog, vote: Vote) -> io::Result<()> {
     let (done, saved) = mpsc::channel();
     log.save_vote(vote, Box::new(move |result| drop(done.send(result))));

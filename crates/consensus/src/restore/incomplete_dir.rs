@@ -1,44 +1,33 @@
-//! Directories that a command makes as a whole, or not at all.
+//! All-or-nothing creation of directories.
 //!
-//! A restore writes a data directory and a configuration. Until both are complete, a file in each of them says so. A
-//! node does not start then, and the same command clears what is there and begins anew.
+//! A restore writes a data directory and a configuration directory. Until both are complete, each contains a marker
+//! file. While the marker exists a node refuses to start, and rerunning the command clears the directories and starts
+//! over.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// The file that says it. In the first directory it names the others, one a line.
+/// The marker file. In the first directory it lists the other directories, one per line.
 const MARK: &str = "half-made";
-/// The directory that a file system of its own begins with. It does not count as content.
+/// Present at the root of a new file system. Does not count as content.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// A directory that cannot be made.
+/// Why a directory cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub enum MakeError {
-    /// There is something in the directory.
     #[error("{} is not empty, and nothing was changed: give an empty directory, or a new one", .0.display())]
     NotEmpty(PathBuf),
-    /// A file operation failed.
     #[error("cannot {what} {}", path.display())]
-    Io {
-        /// The operation that failed.
-        what: &'static str,
-        /// On what.
-        path: PathBuf,
-        /// The error of the system.
-        source: io::Error,
-    },
+    Io { what: &'static str, path: PathBuf, source: io::Error },
 }
 
 fn failed<'a>(what: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -> MakeError + 'a {
     move |source| MakeError::Io { what, path: path.to_owned(), source }
 }
 
-/// Returns whether a command was cut off while it made a directory.
-///
-/// # Errors
-/// When the directory cannot be read.
+/// Returns whether a command was interrupted while creating `dir`.
 pub fn is_half_made(dir: &Path) -> io::Result<bool> {
     match fs::symlink_metadata(dir.join(MARK)) {
         Ok(_) => Ok(true),
@@ -47,19 +36,20 @@ pub fn is_half_made(dir: &Path) -> io::Result<bool> {
     }
 }
 
-/// Directories that are being made.
+/// A set of directories under construction.
 #[derive(Debug)]
 pub struct HalfMade {
-    /// The first one is complete last.
+    /// The first directory is completed last.
     dirs: Vec<PathBuf>,
 }
 
 impl HalfMade {
-    /// Begins with directories that are empty, missing, or left behind by a command that was cut off. One may lie in
-    /// another. Files that `is_nothing` knows, such as an example of a configuration, do not count and go.
+    /// Marks the directories as incomplete and clears them. Each must be empty, missing, or left over from an
+    /// interrupted command, and one may be nested in another. Files for which `is_nothing` returns `true`, such as an
+    /// example configuration, do not count as content and are deleted.
     ///
     /// # Errors
-    /// [`MakeError`]; nothing was changed if a directory is not empty.
+    /// If a directory is not empty, fails without changing anything.
     pub fn begin(first: &Path, others: &[&Path], is_nothing: impl Fn(&Path) -> bool) -> Result<Self, MakeError> {
         let dirs = Self::check(first, others, is_nothing)?;
         let names: Vec<_> = others.iter().map(|dir| dir.to_string_lossy()).collect();
@@ -72,10 +62,7 @@ impl HalfMade {
         Ok(Self { dirs })
     }
 
-    /// Runs the checks of [`Self::begin`] without changing anything. Returns all directories.
-    ///
-    /// # Errors
-    /// A directory is not empty, or cannot be read.
+    /// Runs the checks of [`Self::begin`] without changing anything, and returns all the directories.
     pub fn check(
         first: &Path,
         others: &[&Path],
@@ -94,10 +81,10 @@ impl HalfMade {
         Ok(dirs)
     }
 
-    /// Makes the directories count, once all that is in them is durable.
+    /// Marks the directories as complete. Their contents must already be durable.
     ///
     /// # Errors
-    /// [`MakeError`]; the command has to be given again then.
+    /// After a failure the command must be run again.
     pub fn finish(self) -> Result<(), MakeError> {
         for dir in self.dirs.iter().rev() {
             let path = dir.join(MARK);
@@ -113,10 +100,7 @@ impl HalfMade {
         Ok(())
     }
 
-    /// Removes all that was made, for a command that has failed.
-    ///
-    /// # Errors
-    /// [`MakeError`].
+    /// Removes everything that was created. Call this when the command has failed.
     pub fn give_up(self) -> Result<(), MakeError> {
         for dir in self.dirs.iter().rev() {
             clear(dir, &self.dirs)?;
@@ -126,7 +110,8 @@ impl HalfMade {
     }
 }
 
-/// Leaves the mark, durable on return. One that says the same already stays: it may be all that tells of the others.
+/// Durably writes the marker. An identical marker is not rewritten, because it may be the only record of the other
+/// directories.
 fn mark(dir: &Path, names: &str) -> io::Result<()> {
     let path = dir.join(MARK);
     if fs::read(&path).is_ok_and(|known| known == names.as_bytes()) {
@@ -147,8 +132,7 @@ fn clear(dir: &Path, dirs: &[PathBuf]) -> Result<(), MakeError> {
     Ok(())
 }
 
-/// Paths of all that is in a directory, without those that lead to another one of `dirs`; nothing for one that is
-/// missing.
+/// Lists the entries of `dir`, except those that lead to another of `dirs`. A missing directory counts as empty.
 fn content(dir: &Path, dirs: &[PathBuf]) -> Result<Vec<PathBuf>, MakeError> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -197,7 +181,7 @@ mod tests {
             fs::write(config.join("conclave.toml"), "").unwrap();
         };
         begin();
-        // In the middle, and between the two ends.
+        // Interrupted midway, and between completing the two directories.
         begin();
         fs::remove_file(config.join(MARK)).unwrap();
         begin();

@@ -8,7 +8,7 @@ use types::limits;
 use super::harness::{Cluster, LIMIT, soon};
 use crate::{MadeBy, Series};
 
-/// The backup that a node gives, after it was checked.
+/// Requests a backup from a node and verifies it.
 async fn backup(cluster: &Cluster, id: u64) -> CheckedBackup {
     let backup = cluster.node(id).backup(Series::default(), soon()).await.unwrap();
     let secrets = backup.secrets();
@@ -18,7 +18,7 @@ async fn backup(cluster: &Cluster, id: u64) -> CheckedBackup {
     checked
 }
 
-/// The nodes that have made backups since the last look.
+/// Returns the nodes that have created backups since the last call.
 fn makers(cluster: &Cluster) -> Vec<u64> {
     let made = cluster.custody.iter().filter(|(_, custody)| custody.backups.swap(0, Ordering::Relaxed) > 0);
     made.map(|(id, _)| *id).collect()
@@ -34,7 +34,7 @@ async fn a_backup_has_all_that_was_acknowledged_and_leaves_the_leader_alone() {
         assert_eq!(checked.content.count(RecordKind::Secret), count);
         assert!(checked.content.head.last.index >= receipt.index);
         let mut makers = makers(&cluster);
-        // A leader that has not heard of its followers for a moment does it itself.
+        // A leader that has briefly lost contact with its followers creates the backup itself.
         while asked == leader && makers == [leader] {
             backup(&cluster, leader).await;
             makers = self::makers(&cluster);
@@ -42,7 +42,7 @@ async fn a_backup_has_all_that_was_acknowledged_and_leaves_the_leader_alone() {
         assert!(makers == [asked] || asked == leader && makers.len() == 1, "{makers:?} for {asked}");
     }
 
-    // Followers that have enough to do.
+    // Use up the followers' backup slots.
     let all = u32::try_from(limits::BACKUPS_AT_ONCE).unwrap();
     let mut busy = Vec::new();
     for follower in followers {
@@ -52,7 +52,7 @@ async fn a_backup_has_all_that_was_acknowledged_and_leaves_the_leader_alone() {
     assert_eq!(makers(&cluster), [leader]);
 }
 
-/// The header of the next backup of a series, and the node that has made it.
+/// Takes the next backup in a series and returns its header and the node that created it.
 async fn next_of(cluster: &Cluster, id: u64, since: Option<MadeBy>) -> (BackupHeader, MadeBy) {
     let backup = cluster.node(id).backup(Series { since, remember: LIMIT }, soon()).await.unwrap();
     let node = backup.maker();
@@ -70,7 +70,7 @@ async fn only_the_node_that_has_made_a_full_backup_makes_increments_to_it() {
     assert_eq!(header.since, None);
     for name in ["one", "two"] {
         cluster.write(leader, name).await;
-        // An operator's own backup does not end the series.
+        // A manual backup does not end the series.
         backup(&cluster, followers[0]).await;
         assert_eq!(next_of(&cluster, followers[0], Some(full)).await.0.since, Some(full.index));
     }

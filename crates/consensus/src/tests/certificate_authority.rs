@@ -1,4 +1,4 @@
-//! The authorities of a state.
+//! Tests of the certificate authorities in the replicated state.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,4 @@
-//! Nodes that renew their certificates, that get another authority, and that find together after a long rest.
+//! Tests of certificate renewal, CA rotation, and restarting after certificates have expired.
 
 use std::time::{Duration, SystemTime};
 
@@ -19,7 +19,7 @@ use crate::replica::Tuning;
 const DAY: Duration = Duration::from_hours(24);
 const ROLE: AuthorityRole = AuthorityRole::Node;
 
-/// Has a node report its keys, and a certificate of the authority with that number.
+/// Makes a node report its keys and a certificate issued by CA number `authority`.
 async fn report(cluster: &Cluster, id: u64, authority: u32, keys: Vec<KeyDigest>) {
     let note = |authority| CertificateNote { ends: Timestamp::ZERO, renews: None, authority, path: "pem".into() };
     let certificates = NodeCertificates {
@@ -35,7 +35,7 @@ async fn report(cluster: &Cluster, id: u64, authority: u32, keys: Vec<KeyDigest>
     cluster.node(id).propose_own(report, LIMIT).await.unwrap().outcome.unwrap();
 }
 
-/// Gives the cluster an authority, and waits until every node has it.
+/// Installs a CA and waits until every node has applied it.
 async fn set(cluster: &Cluster, number: u32, authority: &CertificateAuthority, by_former: Option<String>) {
     let (certificate, key) = authority.to_pem();
     let name = Authority::key_name(ROLE, number);
@@ -67,7 +67,7 @@ async fn a_cluster_whose_certificates_have_ended_starts_by_their_pinned_keys() {
     }
     cluster.converge().await;
     for id in 1..=3 {
-        // The log alone notes a little late what is committed.
+        // Without a checkpoint, the persisted commit index would lag slightly.
         cluster.node(id).checkpoint().await.unwrap();
         Box::pin(cluster.stop_node(id)).await;
     }
@@ -99,7 +99,7 @@ async fn an_authority_goes_once_every_member_has_a_certificate_of_the_next_one()
         let (own, new) = (cluster.dialers[&id].own_key().unwrap(), key_digest(&issued.certificate).unwrap());
         report(&cluster, id, 1, vec![own, new]).await;
         cluster.dialers[&id].renew(&issued.certificate, &issued.key).unwrap();
-        // All connections of the node begin anew.
+        // Re-establish all of the node's connections.
         restart(&mut cluster, id).await;
         cluster.write(id, &format!("renewed-{id}")).await;
         assert!(cluster.all().iter().all(trusts_two), "node {id} has not reported the new certificate");

@@ -1,4 +1,4 @@
-//! The remains of keys on the disks of a cluster: a compaction leaves none.
+//! Tests that compaction leaves no old key material on any node's disk.
 
 use std::fs;
 use std::path::Path;
@@ -7,20 +7,20 @@ use types::NodeId;
 
 use super::harness::*;
 
-/// The bytes of the entry at an index, as they lie in the log.
+/// Returns the stored bytes of the log entry at `index`.
 fn payload(cluster: &Cluster, id: u64, index: u64) -> Vec<u8> {
     let entries = cluster.node(id).inner.log.read(index..index + 1, usize::MAX).unwrap();
     entries[0].payload.bytes().to_vec()
 }
 
-/// Returns whether a part is in a file under a directory.
+/// Returns whether any file under `path` contains `part`.
 fn is_on_disk(path: &Path, part: &[u8]) -> bool {
     fs::read_dir(path).unwrap().any(|entry| {
         let entry = entry.unwrap().path();
         if entry.is_dir() {
             return is_on_disk(&entry, part);
         }
-        // The file may disappear during the look.
+        // The file may be deleted during the scan.
         fs::read(entry).is_ok_and(|bytes| bytes.windows(part.len()).any(|window| window == part))
     })
 }
@@ -33,7 +33,7 @@ async fn a_compaction_leaves_nothing_of_before_on_any_disk() {
     cluster.converge().await;
     cluster.node(leader).checkpoint().await.unwrap();
     let payload = payload(&cluster, leader, entry);
-    // A sector of the log has 504 bytes of it at most, and the entry is where one ends, sooner or later.
+    // A log sector holds at most 504 payload bytes, so the entry may span a sector boundary. Search for only its tail.
     let part = &payload[payload.len() - 48..];
     for (id, said) in cluster.node(leader).holdings().await {
         let said = said.unwrap();

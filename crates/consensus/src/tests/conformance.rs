@@ -1,4 +1,4 @@
-//! openraft's suite for storage, over our adapters on the stores of the product.
+//! Runs openraft's storage conformance suite against our adapters and the real stores.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -21,8 +21,8 @@ use crate::raft::type_config::Config;
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 
-/// The suite leaves holes in some logs, which openraft itself never does and the log refuses. They are filled with
-/// blank entries here.
+/// Fills gaps with blank entries. The suite leaves gaps in some logs, which openraft itself never does and our log
+/// rejects.
 fn without_holes(log: &dyn LogStore, entries: Vec<LogEntry>) -> Vec<LogEntry> {
     let last = log.state().last;
     let (term, next) = last.map_or((0, 0), |last| (last.term, last.index + 1));
@@ -59,7 +59,7 @@ impl StoreBuilder<Config, Log, StateMachine, TempDir> for Stores {
     }
 }
 
-/// The suite sleeps after each purge, for logs that purge later. Ours does it at once.
+/// The suite sleeps after each purge to allow for asynchronous purging. Our log purges immediately.
 #[tokio::test(start_paused = true)]
 async fn the_adapters_pass_the_suite_of_openraft() {
     Box::pin(Suite::test_all(Stores)).await.unwrap();

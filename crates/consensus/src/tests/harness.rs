@@ -1,4 +1,4 @@
-//! Clusters in one process: real logs and checkpoints, mTLS, and links that can be cut.
+//! In-process test clusters with real logs and checkpoints, mTLS, and network links that can be cut.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -33,10 +33,10 @@ use crate::{
 };
 
 pub(super) const CLUSTER: ClusterId = ClusterId([7; 16]);
-/// For everything that must come to pass; a limit, not an expectation.
+/// A generous timeout for anything that must eventually happen.
 pub(super) const LIMIT: Duration = Duration::from_secs(30);
 
-/// Elections within a second or so, for tests that wait for many. A slow machine that misses its heartbeats for less
+/// Elections take about a second, for tests that wait for many of them. A slow machine that misses heartbeats for less
 /// than that still keeps its leader.
 pub(super) const FAST: Timing = Timing {
     heartbeat: Duration::from_millis(100),
@@ -44,14 +44,14 @@ pub(super) const FAST: Timing = Timing {
     election_max: Duration::from_millis(800),
 };
 
-/// Ten elections in two seconds, for a node that is cut off.
+/// Ten elections in two seconds, for a partitioned node.
 pub(super) const HASTY: Timing = Timing {
     heartbeat: Duration::from_millis(20),
     election_min: Duration::from_millis(60),
     election_max: Duration::from_millis(120),
 };
 
-/// For tests that wait until a node gives up on others.
+/// For tests that wait for a peer timeout.
 const BRIEF: Patience = Patience {
     newcomer: Duration::from_secs(1),
     sign_of_life: Duration::from_secs(1),
@@ -61,7 +61,7 @@ const BRIEF: Patience = Patience {
 
 type Metrics = openraft::RaftMetrics<Config>;
 
-/// The system's clock, so many days ahead.
+/// The system clock, advanced by a number of days.
 #[derive(Default)]
 struct TestClock(AtomicU64);
 
@@ -72,16 +72,16 @@ impl Clock for TestClock {
     }
 }
 
-/// Counts what it is asked for.
+/// Records the calls that it receives.
 #[derive(Default)]
 pub(super) struct TestCustody {
-    /// The revisions of the keyrings that were kept, in order.
+    /// The revisions of the persisted keyrings, in order.
     pub(super) kept: std::sync::Mutex<Vec<u64>>,
     pub(super) is_sealed: AtomicBool,
     pub(super) gives_terms: AtomicBool,
-    /// Transfers that may still be made.
+    /// Number of key transfers still allowed.
     pub(super) transfers: AtomicU64,
-    /// Backups that the node has made.
+    /// Number of backups that the node has created.
     pub(super) backups: AtomicU64,
 }
 
@@ -119,7 +119,7 @@ pub(super) fn soon() -> Instant {
     Instant::now() + LIMIT
 }
 
-/// The way from one node to another: a proxy that can be cut.
+/// A one-way link between two nodes, through a proxy that can be cut.
 struct Link {
     address: SocketAddr,
     open: watch::Sender<bool>,
@@ -165,23 +165,23 @@ pub(super) struct Cluster {
     dir: TempDir,
     pub(super) authority: CertificateAuthority,
     pub(super) barrier: Arc<Barrier>,
-    /// Of nodes that are started from now on.
+    /// Applies to nodes started from now on.
     pub(super) timing: Timing,
     patience: Patience,
     tuning: Tuning,
     links: HashMap<(u64, u64), Link>,
     clocks: BTreeMap<u64, Arc<TestClock>>,
     pub(super) custody: BTreeMap<u64, Arc<TestCustody>>,
-    /// Levels that the programs of the nodes know when they are started.
+    /// The levels that each node will support when it is next started.
     pub(super) levels: BTreeMap<u64, Levels>,
-    /// The certificates of the nodes, for both ends of their connections.
+    /// Each node's certificate, used for both incoming and outgoing connections.
     pub(super) dialers: BTreeMap<u64, PeerDialer>,
     disks: BTreeMap<u64, Arc<Mutex<()>>>,
     nodes: BTreeMap<u64, Node>,
 }
 
 impl Cluster {
-    /// A cluster of three nodes with a leader.
+    /// Starts a three-node cluster with a leader.
     pub(super) async fn start() -> Self {
         Self::start_with(Timing::default(), Tuning::default()).await
     }
@@ -192,14 +192,14 @@ impl Cluster {
         cluster
     }
 
-    /// A cluster with fast elections whose nodes soon give up on others.
+    /// Starts a cluster with fast elections and short peer timeouts.
     pub(super) async fn start_impatient() -> Self {
         let cluster = Self::start_all(FAST, BRIEF, Tuning::default()).await;
         cluster.bootstrap().await;
         cluster
     }
 
-    /// A cluster before its first command.
+    /// Starts a cluster without bootstrapping it.
     pub(super) async fn start_empty(timing: Timing, tuning: Tuning) -> Self {
         Self::start_all(timing, Patience::default(), tuning).await
     }
@@ -244,17 +244,17 @@ impl Cluster {
         cluster
     }
 
-    /// Makes the root principal and the keys.
+    /// Creates the root principal and the keys.
     pub(super) async fn bootstrap(&self) {
         self.propose_on(1, proposal(0, Command::Bootstrap(bootstrap()))).await.unwrap();
     }
 
-    /// From now on a node gets entries and does not apply them, or it does again.
+    /// Pauses or resumes a node's state machine. A paused node receives entries but does not apply them.
     pub(super) fn hold_state(&self, id: u64, held: bool) {
         self.node(id).inner.publisher.held.send_replace(held);
     }
 
-    /// For as long as this is held, no write to the node's log comes to its end.
+    /// Blocks all writes to the node's log from completing while the guard is held.
     pub(super) async fn hold_disk(&self, id: u64) -> OwnedMutexGuard<()> {
         self.disks[&id].clone().lock_owned().await
     }
@@ -267,7 +267,7 @@ impl Cluster {
         self.nodes.values().map(|node| node.replica.clone()).collect()
     }
 
-    /// The nodes that run, the leader first.
+    /// Returns the leader and the running followers.
     pub(super) async fn leader_and_followers(&self) -> (u64, Vec<u64>) {
         let any = self.nodes.values().next().unwrap().replica.clone();
         loop {
@@ -316,7 +316,7 @@ impl Cluster {
                 ..config(id, self.data_dir(id), self.barrier.clone(), &self.authority)
             };
             match Box::pin(self.start_replica(id, config)).await {
-                // The tasks of the node's last run end one after the other; the last one unlocks the log.
+                // The tasks from the node's previous run exit one by one, and the last one releases the log lock.
                 Err(
                     StartError::Log(storage::log::LogError::Locked(_))
                     | StartError::State(storage::StateStoreError::Locked(_)),
@@ -355,12 +355,11 @@ impl Cluster {
         serving.stopped().await.unwrap();
     }
 
-    /// Sets a node's clock.
     pub(super) fn set_days_ahead(&self, id: u64, days: u64) {
         self.clocks[&id].0.store(days, Ordering::Relaxed);
     }
 
-    /// Cuts a node off from all others, in both directions, or connects it again.
+    /// Partitions a node from all others in both directions, or reconnects it.
     pub(super) fn isolate(&self, id: u64, isolated: bool) {
         for ((from, to), link) in &self.links {
             if *from == id || *to == id {
@@ -369,7 +368,7 @@ impl Cluster {
         }
     }
 
-    /// Has the links to a node end at another one.
+    /// Redirects connections for node `id` to node `to`.
     pub(super) fn mislead(&self, id: u64, to: u64) {
         let address =
             self.links.iter().find(|((_, target), _)| *target == to).and_then(|(_, link)| *link.target.borrow());
@@ -388,7 +387,7 @@ impl Cluster {
         self.authority.issue_node(cluster, NodeId(id), &[], SystemTime::now()).unwrap()
     }
 
-    /// The address at which a link to `to` is dialled.
+    /// Returns the address of a link to `to`.
     pub(super) fn address_of(&self, to: u64) -> String {
         let (_, link) = self.links.iter().find(|((_, target), _)| *target == to).unwrap();
         link.address.to_string()
@@ -403,7 +402,7 @@ impl Cluster {
         self.node(id).propose(proposal, soon()).await
     }
 
-    /// Writes a new secret through a node and waits for its acknowledgement.
+    /// Creates a secret through node `id` and waits for the acknowledgement.
     pub(super) async fn write(&self, id: u64, name: &str) -> Receipt {
         let receipt = self.propose_on(id, create(name)).await.unwrap();
         assert!(receipt.outcome.is_ok(), "{name}: {:?}", receipt.outcome);
@@ -415,7 +414,7 @@ impl Cluster {
         has(&self.node(id).read_barrier(soon()).await.unwrap().state, name)
     }
 
-    /// Waits until all nodes that run have applied the same, and holds their states against each other.
+    /// Waits until all running nodes have applied the same index, then asserts that their states are equal.
     pub(super) async fn converge(&self) {
         let (leader, _) = self.leader_and_followers().await;
         let applied = self.node(leader).read_barrier(soon()).await.unwrap().applied_index;
@@ -426,7 +425,7 @@ impl Cluster {
                 wait(&node, "everything applied", |m| m.last_applied.is_some_and(|id| id.index >= applied)).await;
                 digests.push(node.digest().await);
             }
-            // The leader may have had something of its own to propose meanwhile.
+            // The leader may have proposed a system command in the meantime.
             if digests.windows(2).all(|pair| pair[0].0 == pair[1].0) {
                 assert!(digests.windows(2).all(|pair| pair[0] == pair[1]), "{digests:?}");
                 return;
@@ -437,13 +436,13 @@ impl Cluster {
     }
 }
 
-/// A new certificate of a node.
+/// Returns a dialer with a newly issued node certificate.
 pub(super) fn dialer(authority: &CertificateAuthority, id: u64, now: SystemTime) -> PeerDialer {
     let Issued { certificate, key } = authority.issue_node(CLUSTER, NodeId(id), &[], now).unwrap();
     PeerDialer::new(authority.to_pem().0, &certificate, &key, CLUSTER).unwrap()
 }
 
-/// The configuration of a node without peers.
+/// Returns the configuration of a node without peers.
 pub(super) fn config(
     id: u64,
     data_dir: PathBuf,
@@ -470,7 +469,7 @@ pub(super) async fn wait(replica: &Replica, what: &str, reached: impl Fn(&Metric
     replica.inner.raft.wait(Some(LIMIT)).metrics(reached, what).await.unwrap()
 }
 
-/// The membership's addresses are replaced by those of the links.
+/// The addresses are placeholders. Nodes dial the links instead.
 pub(super) fn member(id: u64) -> Member {
     Member { peer_address: format!("node-{id}.invalid:1"), client_address: format!("node-{id}.invalid:2") }
 }
@@ -491,7 +490,7 @@ pub(super) fn has(state: &State, name: &str) -> bool {
     find(state, name).is_some()
 }
 
-/// A proposal with an id of its own.
+/// Returns a proposal with a unique ID that creates a secret.
 pub(super) fn create(name: &str) -> Proposal {
     let name = SecretName::parse(name).unwrap();
     proposal(
@@ -511,7 +510,7 @@ pub(super) fn create(name: &str) -> Proposal {
     )
 }
 
-/// As [`create`], for a policy of a secret that is there.
+/// Like [`create`], but attaches a policy to an existing secret.
 pub(super) fn put_policy(name: &str, policy: &str, decided_at: u64) -> Proposal {
     let target = SecretArn::new(&namespace(), &SecretName::parse(name).unwrap(), "AbCdEf");
     let command = Command::PutResourcePolicy(PutResourcePolicy { target, policy: policy.into() });

@@ -1,4 +1,4 @@
-//! The log of the product, whose writes pass by a test.
+//! A wrapper around the real log that lets tests intercept writes.
 
 use std::io;
 use std::ops::Range;
@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use storage::log::{Done, LogEntry, LogError, LogId, LogState, LogStore, Vote};
 
-/// A log with other entries, and other reports of its writes.
+/// A log whose appended entries and completion callbacks can be replaced.
 pub(super) struct AlteredLog<D> {
     pub(super) log: Arc<dyn LogStore>,
-    /// The entries that are appended instead of the given ones.
+    /// Transforms the entries before they are appended.
     pub(super) entries: fn(&dyn LogStore, Vec<LogEntry>) -> Vec<LogEntry>,
-    /// The report of a write, instead of the log's own.
+    /// Wraps the completion callback of each write.
     pub(super) done: D,
 }
 
 impl<D> AlteredLog<D> {
-    /// With the entries as they are.
+    /// Leaves the entries unchanged.
     pub(super) fn new(log: Arc<dyn LogStore>, done: D) -> Self {
         Self { log, entries: |_, entries| entries, done }
     }

@@ -1,4 +1,4 @@
-//! Leaders that hand over, members that go, and nodes that lost what they had.
+//! Tests of leadership transfer, member removal and nodes that have lost their data.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -39,7 +39,7 @@ pub(super) async fn until(what: &str, reached: impl Fn() -> bool) {
     tokio::time::timeout(LIMIT, reached).await.unwrap_or_else(|_| panic!("{what} did not come to pass"));
 }
 
-/// Writers and readers through some nodes, until they are told to stop.
+/// Background writers and readers that run against some nodes until stopped.
 struct Load {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicU64>,
@@ -75,7 +75,7 @@ impl Load {
         Self { stop, done, workers }
     }
 
-    /// Waits until much more has been done.
+    /// Waits until the load has made substantial progress.
     async fn goes_on(&self) {
         let before = self.done.load(Ordering::Relaxed);
         until("progress", || self.done.load(Ordering::Relaxed) > before + 100).await;
@@ -149,7 +149,7 @@ async fn a_removed_node_serves_nobody_and_disturbs_nobody() {
     let mut remaining = [leader, other];
     remaining.sort_unstable();
     assert_eq!(ids(cluster.node(other).remove_node(NodeId(gone)).await.unwrap()), remaining);
-    // Again, through any node.
+    // Removal is idempotent, through any node.
     assert_eq!(ids(cluster.node(leader).remove_node(NodeId(gone)).await.unwrap()), remaining);
     until("the other one knows it", || ids(cluster.node(other).members().into_keys()) == remaining).await;
 
@@ -171,7 +171,7 @@ async fn a_removed_node_serves_nobody_and_disturbs_nobody() {
     assert_eq!(code(stranger.read_index(pb::ReadIndexRequest::default()).await), refused);
     assert_eq!(code(stranger.local_status(pb::LocalStatusRequest {}).await), refused);
 
-    // A restart changes nothing of that.
+    // The same holds after a restart.
     let term = cluster.node(leader).status().term;
     // A handle keeps the log locked.
     drop(removed);
@@ -192,7 +192,7 @@ async fn a_node_that_was_removed_while_it_was_away_does_not_disturb_the_others()
     Box::pin(cluster.stop_node(followers[0])).await;
     cluster.node(leader).remove_node(NodeId(followers[0])).await.unwrap();
     let term = cluster.node(leader).status().term;
-    // The node believes that it is a voter, and stands for election.
+    // The node still believes that it is a voter and starts elections.
     Box::pin(cluster.start_node(followers[0])).await;
     let back = cluster.node(followers[0]);
     until("it notices", || back.expelled() == Some(Expelled::Removed)).await;
@@ -219,7 +219,7 @@ async fn a_leader_that_is_removed_hands_over_first_and_a_new_node_takes_its_plac
     until("the new node has caught up", || cluster.node(4).has_caught_up()).await;
     load.goes_on().await;
     assert_eq!(load.failures().await, [""; 0]);
-    // Also the new node knows who is gone.
+    // The new node also knows the removed IDs.
     let why = cluster.node(4).add_node(NodeId(leader), member(leader)).await;
     assert!(matches!(why, Err(MembershipError::NotAllowed(_))), "{why:?}");
     cluster.converge().await;
@@ -236,7 +236,7 @@ async fn what_would_end_the_cluster_is_not_removed() {
     };
     refused(replica.remove_node(NodeId(0)).await, "begin at 1");
 
-    // One of three nodes is dead: only that one may go.
+    // With one of three nodes down, only that node may be removed.
     Box::pin(cluster.stop_node(followers[0])).await;
     wait(&replica, "silence", |_| replica.inner.answering().is_some_and(|answering| answering.len() == 2)).await;
     refused(replica.remove_node(NodeId(followers[1])).await, "no quorum");
@@ -248,7 +248,7 @@ async fn what_would_end_the_cluster_is_not_removed() {
     refused(replica.remove_node(NodeId(leader)).await, "last voter");
 }
 
-/// The certificate of the id was issued, and may have been stolen since.
+/// A certificate was issued for the ID and may since have been stolen.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_id_that_was_never_added_is_removed_for_good() {
     let mut cluster = Cluster::start().await;
@@ -257,7 +257,7 @@ async fn an_id_that_was_never_added_is_removed_for_good() {
         || pb::VoteRequest { vote: Some(pb::Ballot { term: 1, node: 4, committed: false }), ..Default::default() };
     let mut issued = client(&cluster, 4, leader);
     assert_eq!(code(issued.pre_vote(vote()).await), None);
-    // Again, through any node.
+    // Removal is idempotent, through any node.
     for asked in [followers[0], leader] {
         assert_eq!(ids(cluster.node(asked).remove_node(NodeId(4)).await.unwrap()), [1, 2, 3]);
     }
@@ -271,7 +271,7 @@ async fn an_id_that_was_never_added_is_removed_for_good() {
     assert!(matches!(added, Err(MembershipError::NotAllowed(why)) if why.contains("not given again")));
 }
 
-/// The node answers heartbeats, and no entry could be written with it.
+/// The node acknowledges heartbeats but cannot help commit an entry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_disk_hangs_is_not_counted_upon() {
     let cluster = Cluster::start_impatient().await;
@@ -292,8 +292,8 @@ async fn a_node_whose_disk_hangs_is_not_counted_upon() {
     cluster.write(leader, "with-the-other").await;
 }
 
-/// The worst that an operator can do with the best of intentions: an empty disk under the old id. Such a node would
-/// vote a second time in a term, and for candidates without the entries that it had acknowledged.
+/// The most dangerous well-meant operator mistake: an empty disk under the old ID. Such a node could vote twice in one
+/// term, and for candidates that lack entries it had acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_whole_directory_was_lost_is_not_heard_under_its_old_id() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
@@ -327,7 +327,7 @@ async fn a_call_that_means_another_data_directory_is_refused() {
     };
     assert_eq!(ask(cluster.node(3).inner.data).await, None);
     assert_eq!(ask(DataId([5; 16])).await, Some(Code::PermissionDenied));
-    // Node 3 has its data; a caller that names other data is wrong.
+    // Node 3 has its data, so a caller that names another directory is mistaken.
     assert_eq!(cluster.node(3).expelled(), None);
 }
 
@@ -344,7 +344,7 @@ async fn a_node_is_ready_only_when_it_has_caught_up() {
     cluster.isolate(followers[0], true);
     Box::pin(cluster.start_node(followers[0])).await;
     let back = cluster.node(followers[0]);
-    // The node has all that it had when it was stopped, and that is not enough.
+    // The node has recovered everything it had before it stopped, but that is not enough.
     assert!(back.status().applied < applied);
     assert!(back.inner.abreast(Instant::now() + Duration::from_millis(500)).await.is_err());
     assert!(!back.has_caught_up());
@@ -406,7 +406,7 @@ async fn a_node_that_does_not_catch_up_stays_a_learner_and_is_added_again() {
     let said = inner.how_far(NodeId(4));
     assert!(said.contains("node 4 is a learner now") && said.contains("remove-node 4"), "{said}");
 
-    // Again at once it is refused, and when the node is back it goes on.
+    // An immediate retry is rejected. Once the node is reachable again, a retry completes the change.
     assert!(matches!(replica.add_node(NodeId(4), member(4)).await, Err(MembershipError::NotAllowed(_))));
     cluster.isolate(4, false);
     assert_eq!(ids(replica.add_node(NodeId(4), member(4)).await.unwrap()), [1, 2, 3, 4]);

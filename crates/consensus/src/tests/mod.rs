@@ -1,4 +1,4 @@
-//! The crate's promises, on clusters of three nodes that speak mTLS on the loopback, and on openraft's own suite.
+//! Tests of the crate's guarantees, using three-node clusters with mTLS over loopback and openraft's conformance suite.
 
 mod backup;
 mod certificate_authority;

@@ -1,4 +1,4 @@
-//! The callers that the peer port takes.
+//! Tests of authentication and authorization on the peer port.
 
 use std::sync::Arc;
 
@@ -19,12 +19,12 @@ use crate::data_dir::rollback_detection::KNOWN_METADATA;
 use crate::peer::handshake::Refused;
 use crate::{HolderOfTerms, WithoutTerms};
 
-/// A client with the certificate of node `id` and the cluster's barrier to node `to`.
+/// Returns a client for node `to` that has node `id`'s certificate and the cluster's barrier keys.
 pub(super) fn client(cluster: &Cluster, id: u64, to: u64) -> RaftClient<Channel> {
     client_with(cluster, id, to, HolderOfTerms::new(cluster.barrier.clone(), NodeId(id), NodeId(to)))
 }
 
-/// A client with the certificate of node `id`, and with its proof to node `to`.
+/// Returns a client for node `to` that has node `id`'s certificate and uses the given handshake.
 fn client_with(cluster: &Cluster, id: u64, to: u64, exchange: impl CallingExchange + 'static) -> RaftClient<Channel> {
     let Issued { certificate, key } = cluster.issue(CLUSTER, id);
     let dialer = PeerDialer::new(cluster.authority.to_pem().0, &certificate, &key, CLUSTER).unwrap();
@@ -114,7 +114,7 @@ async fn a_proof_is_good_for_its_term_its_cluster_and_both_of_its_nodes() {
     }
 }
 
-/// A caller without a term, with the certificate of a member.
+/// The caller has a member's certificate but no barrier key term.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_certificate_alone_neither_proposes_nor_ends_a_data_directory() {
     let cluster = Cluster::start().await;
@@ -122,7 +122,7 @@ async fn a_node_certificate_alone_neither_proposes_nor_ends_a_data_directory() {
     let node = cluster.node(leader);
     let mut thief = client_with(&cluster, followers[0], leader, WithoutTerms);
     let refused = Some(Code::Unauthenticated);
-    // Principal and command in the clear, as a leader must not take them.
+    // A plaintext principal and command, which the leader must reject.
     let proposal = encode_proposal(&create("stolen"));
     let proposals = vec![proposal.into()];
     assert_eq!(code(thief.propose(pb::ProposeRequest { proposals }).await), refused);
@@ -135,7 +135,7 @@ async fn a_node_certificate_alone_neither_proposes_nor_ends_a_data_directory() {
     assert_eq!(node.expelled(), None);
 }
 
-/// The caller holds a term. It sends a proposal that another node has sealed, or one that is not sealed at all.
+/// The caller holds a key term, but sends a proposal that was encrypted by another node or not at all.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_proposal_counts_only_as_its_follower_has_sealed_it() {
     let cluster = Cluster::start().await;

@@ -1,4 +1,4 @@
-//! Barrier terms are given to members only, and keyrings reach every node.
+//! Tests that only members receive the barrier key terms, and that keyrings reach every node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use types::{ClusterId, NodeId};
 use super::harness::{CLUSTER, Cluster, LIMIT, member, proposal, wait};
 use crate::{KnownPeers, TermsRefused, ask_for_terms};
 
-/// Asks as node `asking` would while it is sealed: it has its certificate and knows the address of one peer.
+/// Requests the terms as sealed node `asking` would, with only its certificate and the address of one peer.
 async fn ask(cluster: &Cluster, asking: u64, giving: u64) -> Result<Barrier, String> {
     ask_as(cluster, CLUSTER, asking, giving).await
 }
@@ -70,7 +70,7 @@ async fn no_terms_for_those_that_are_no_members_and_none_without_a_quorum() {
     for id in [leader, followers[0], followers[1]] {
         allow(&cluster, id, 9);
     }
-    // A node of the same authority that was never added, and one of another cluster.
+    // A node from the same CA that was never added, and a node from another cluster.
     let refused = ask(&cluster, 4, leader).await.unwrap_err();
     assert!(refused.contains("not a member"), "{refused}");
     ask_as(&cluster, ClusterId([9; 16]), 4, leader).await.unwrap_err();
@@ -81,7 +81,7 @@ async fn no_terms_for_those_that_are_no_members_and_none_without_a_quorum() {
         assert!(refused.contains("was removed"), "{refused}");
     }
 
-    // The one that is left knows the asking node as a member and cannot know whether it still is.
+    // The remaining node has the requester in its membership, but cannot confirm that this is still current.
     cluster.stop_node(followers[1]).await;
     cluster.stop_node(followers[0]).await;
     let refused = ask(&cluster, followers[1], leader).await.unwrap_err();
@@ -104,7 +104,7 @@ async fn a_keyring_is_kept_by_every_node_and_by_those_that_come_later() {
             assert_eq!(cluster.custody[&node.id().0].kept.lock().unwrap().last(), Some(&revision));
         }
     }
-    // The node's log begins after the command, so it has the keyring from the state.
+    // The new node's log starts after the command, so it gets the keyring from the state.
     cluster.node(leader).checkpoint().await.unwrap();
     cluster.start_node(4).await;
     cluster.node(leader).add_node(NodeId(4), member(4)).await.unwrap();

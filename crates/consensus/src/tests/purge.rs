@@ -1,4 +1,5 @@
-//! Deleted secrets go when their time has come, and no wrong clock brings it nearer.
+//! Tests that deleted secrets are purged when their recovery window expires, and never earlier because of a wrong
+//! clock.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -15,7 +16,7 @@ use crate::maintenance::purge::{Due, plan};
 use crate::{Purged, Replica};
 
 impl Cluster {
-    /// Has the leader carry out what is decided on its present state; which node that is.
+    /// Proposes a command on the leader, based on its current state. Returns the leader's ID.
     async fn carry_out(&self, command: Command) -> u64 {
         let (leader, _) = self.leader_and_followers().await;
         let decided_at = self.node(leader).local_state().applied_index;
@@ -39,7 +40,7 @@ impl Cluster {
         self.node(id).read_barrier(soon()).await.unwrap().state.encryption_key(&key).is_some()
     }
 
-    /// Lets every node look as often as it takes, and more.
+    /// Runs more than enough purge passes on every node.
     async fn purge(&self) {
         for node in self.all() {
             turns(&node, CHECKS + 2).await;
@@ -67,13 +68,13 @@ async fn a_clock_400_days_ahead_purges_nothing_as_leader_or_as_follower() {
     for id in 1..=3 {
         cluster.set_days_ahead(id, 400);
         cluster.purge().await;
-        // The leader's clock goes into the log, and log time with it.
+        // The leader's clock timestamps the entry and so advances log time.
         let leader = cluster.carry_out(create(&format!("while-{id}-is-ahead")).command).await;
         cluster.purge().await;
         assert!(cluster.sees(leader, "deleted").await, "node {id} was ahead, and {leader} led");
         cluster.set_days_ahead(id, 0);
     }
-    // Log time is ahead for ever now, and the clocks are right.
+    // Log time is now permanently ahead, while all clocks are correct.
     let state = cluster.node(1).read_barrier(soon()).await.unwrap().state.clone();
     assert!(state.due(state.time()).next().is_some());
     cluster.purge().await;
@@ -120,7 +121,7 @@ async fn purging_takes_several_checks_and_goes_on_under_the_next_leader() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_turn_purges_all_that_is_due_and_tells_of_it() {
     let cluster = Cluster::start().await;
-    // More than one command purges.
+    // More keys than one command can purge.
     let count = limits::KEYS_PURGED_PER_COMMAND + 1;
     let keys: Vec<_> = (0..count).map(|number| KeyId([u8::try_from(number).unwrap() + 10; 16])).collect();
     for key in &keys {
@@ -185,7 +186,7 @@ async fn keys_are_destroyed_when_the_clocks_agree_and_never_by_one_that_is_ahead
 
 const START: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 
-/// A state with keys of so many grants each, all of which are to go.
+/// Builds a state with one key scheduled for deletion per element of `grants`, with that many grants.
 fn state_with_keys(grants: &[usize]) -> State {
     let mut state = State::default();
     let mut index: u64 = 0;

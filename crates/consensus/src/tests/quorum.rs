@@ -1,4 +1,4 @@
-//! Nodes without a quorum, and transfers of leadership whose outcome is unknown.
+//! Tests of quorum loss and of leadership transfers with an unknown outcome.
 
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ async fn a_leader_that_no_quorum_follows_steps_down_and_disturbs_nobody_when_it_
     until("the leader steps down", || !old.has_quorum() && old.status().role != Role::Leader).await;
     let status = old.status();
     assert_eq!((status.leader, status.quorum), (None, false));
-    // Both are refused at once: neither waits for its deadline.
+    // Both fail fast instead of waiting for their deadlines.
     assert_eq!(old.read_barrier(Instant::now() + Duration::from_secs(3_600)).await.err(), Some(NoQuorum));
     let proposed = old.propose(create("lost"), Instant::now() + Duration::from_secs(1)).await;
     assert_eq!(proposed.unwrap_err(), ProposeError::Unavailable);
@@ -63,7 +63,7 @@ async fn a_transfer_whose_answer_is_lost_is_unknown_and_not_refused() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (asked, next) = (followers[0], followers[1]);
-    // The next leader lacks an entry, and the leader waits for it.
+    // The transfer target is missing an entry, so the leader waits for it.
     let disk = cluster.hold_disk(next).await;
     cluster.write(leader, "not-on-all").await;
     let replica = cluster.node(asked);

@@ -1,4 +1,4 @@
-//! The promises of a cluster to clients that write and read.
+//! Tests of the cluster's read and write guarantees.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -43,8 +43,8 @@ async fn a_followers_read_sees_every_write_acknowledged_before_it_began() {
         behind += usize::from(!has(&cluster.node(reader).inner.publisher.current().state, &name));
         assert!(cluster.sees(reader, &name).await, "round {round}: node {reader} does not see it");
     }
-    // The acknowledgement needs a quorum and not this follower, which learns of the commit only afterwards. Had it
-    // never been behind, a read without a barrier would have passed too.
+    // An acknowledgement needs only a quorum, so this follower learns of the commit later. If it had never lagged, the
+    // test would also pass without a read barrier.
     assert!(behind > 0);
 }
 
@@ -167,7 +167,7 @@ async fn a_node_cut_off_for_ten_elections_comes_back_with_its_term_unchanged() {
     cluster.timing = HASTY;
     Box::pin(cluster.start_node(followers[0])).await;
     let lonely = cluster.node(followers[0]);
-    // The sleep waits for nothing to happen: in that time the node could stand for election ten times.
+    // The sleep checks that nothing happens: it is long enough for the node to start ten elections.
     tokio::time::sleep((HASTY.election_max + HASTY.election_max) * 10).await;
     assert_eq!(lonely.status().term, term);
     assert_ne!(lonely.status().role, Role::Leader);
@@ -189,7 +189,7 @@ async fn without_a_quorum_nothing_is_answered_as_refused_or_read() {
         Box::pin(cluster.stop_node(*id)).await;
     }
     let brief = || Instant::now() + Duration::from_millis(300);
-    // The leader appends until its lease has run out.
+    // The leader keeps appending until its lease expires.
     let unavailable = async {
         let mut number = 0;
         loop {
@@ -213,8 +213,8 @@ async fn without_a_quorum_nothing_is_answered_as_refused_or_read() {
     cluster.converge().await;
 }
 
-/// A proposal that was never sent is not of unknown fate. An AWS SDK retries either, but only an unknown one may have
-/// been applied.
+/// A proposal that was never sent must not be reported as having an unknown outcome. AWS SDKs retry both errors, but
+/// only an unknown outcome means that the write may have been applied.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_cannot_connect_to_its_leader_knows_that_nothing_was_appended() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
@@ -223,7 +223,7 @@ async fn a_follower_that_cannot_connect_to_its_leader_knows_that_nothing_was_app
     for id in [followers[1], leader] {
         Box::pin(cluster.stop_node(id)).await;
     }
-    // The first ones may still find the old connection, which says so when it is used.
+    // The first attempts may still use the old connection, whose failure shows only on use.
     let refused = async {
         loop {
             match cluster.node(followers[0]).propose(create("lost"), brief()).await.unwrap_err() {
@@ -252,7 +252,7 @@ async fn a_repeated_proposal_is_applied_once_whichever_node_repeats_it() {
     }
     assert!(cluster.sees(3, "a").await, "the new secret was deleted by the old proposal");
 
-    // Once its result is forgotten, the proposal is refused.
+    // Once its result has been garbage collected, the proposal is rejected.
     for number in 0..20 {
         cluster.write(1, &format!("more-{number}")).await;
     }

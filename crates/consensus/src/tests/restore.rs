@@ -1,4 +1,4 @@
-//! A cluster that is founded from the state of another one, and the nodes of that one.
+//! Tests of bootstrapping a cluster from another cluster's state, and of fencing the original nodes.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -19,7 +19,7 @@ fn now() -> Timestamp {
     Timestamp::from_millis(since.as_millis().try_into().unwrap())
 }
 
-/// The nodes of the cluster, as a backup would tell of them.
+/// Returns the cluster's membership as a backup would record it.
 fn remains(replica: &Replica) -> Remains {
     let server = replica.inner.server.borrow_watched();
     let last = log::LogId { term: server.vote.leader_id.term, leader: NodeId(1), index: 9 };
@@ -64,12 +64,12 @@ async fn a_cluster_that_is_founded_anew_ends_the_nodes_of_the_life_before() {
     assert!(has(&restored.state, "kept") && has(&restored.state, "after"));
     assert!(restored.applied_index > 1 << 40);
 
-    // The old nodes have served for longer than the new life is old: somebody has made a mistake.
+    // The old nodes have been running for longer than the new epoch has existed, which indicates operator error.
     first.inner.tell_former_members().await;
     assert!(first.rival().is_some_and(|at| at.ends_with(".invalid:2")), "{:?}", first.rival());
     cluster.node(1).read_barrier(soon()).await.unwrap();
 
-    // They know of nothing that came after the founding, so their life has ended before.
+    // After a restart they have no command newer than the restore, so their epoch ended before it.
     for id in 1..=3 {
         Box::pin(cluster.stop_node(id)).await;
     }

@@ -1,4 +1,4 @@
-//! Data directories that were put back from an older copy.
+//! Tests of data directories that were rolled back to an older copy.
 
 use std::fs;
 use std::path::Path;
@@ -34,7 +34,7 @@ fn put_back(saved: &Path, dir: &Path) {
     copy(saved, dir);
 }
 
-/// The boot of a node as another one's state holds it.
+/// Returns the boot of `node` that is recorded in the state of `at`.
 fn known(at: &Replica, node: u64) -> Option<Boot> {
     at.local_state().state.node_boot(NodeId(node)).map(|known| known.boot)
 }
@@ -44,7 +44,7 @@ fn own(node: &Replica) -> Boot {
 }
 
 impl Cluster {
-    /// Waits until the states of all nodes that run hold the latest boot of a node.
+    /// Waits until all running nodes have applied the latest boot of `node`.
     async fn registered(&self, node: u64) -> Boot {
         let boot = own(&self.node(node));
         for at in self.all() {
@@ -87,7 +87,7 @@ async fn a_directory_put_back_from_before_the_last_start_is_refused() {
     drop(back);
     Box::pin(cluster.stop_node(id)).await;
 
-    // The node remembers that it was refused, and the others are well.
+    // The tombstone persists, and the other nodes are healthy.
     let again = cluster.try_start(id).await;
     assert!(matches!(again, Err(StartError::DataDir(DataDirError::OlderCopy { .. }))), "{again:?}");
     cluster.write(leader, "after-all").await;
@@ -96,7 +96,7 @@ async fn a_directory_put_back_from_before_the_last_start_is_refused() {
     assert_eq!(known(&cluster.node(leader), id), Some(boot), "a report of the copy was taken");
     cluster.converge().await;
 
-    // The copy stays one, however often it is started before it meets another node.
+    // The copy is still detected, however often it is started before it contacts another node.
     put_back(saved.path(), &cluster.data_dir(id));
     cluster.isolate(id, true);
     for _ in 0..5 {
@@ -111,7 +111,8 @@ async fn a_directory_put_back_from_before_the_last_start_is_refused() {
     assert_eq!(cluster.node(leader).status().role, Role::Leader);
 }
 
-/// The counter cannot see this one: the copy has the boot that the state holds. The leader knows what was acknowledged.
+/// The boot counter cannot detect this copy, because it has the registered boot. The leader detects it from the
+/// acknowledged index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_that_is_shorter_than_what_was_acknowledged_is_refused_and_harms_no_leader() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
@@ -142,7 +143,7 @@ async fn a_log_that_is_shorter_than_what_was_acknowledged_is_refused_and_harms_n
     assert_eq!((status.term, status.role), (term, Role::Leader));
     drop(state);
 
-    // Every later leader refuses it too.
+    // Later leaders reject it too.
     Box::pin(cluster.stop_node(id)).await;
     put_back(saved.path(), &cluster.data_dir(id));
     cluster.node(leader).transfer_leader(Some(NodeId(followers[1]))).await.unwrap();
@@ -161,7 +162,7 @@ async fn an_older_copy_and_a_node_that_lags_do_not_elect_each_other() {
     copy(&cluster.data_dir(id), saved.path());
     Box::pin(cluster.start_node(id)).await;
     cluster.registered(id).await;
-    // The write lets the node that lags know after its restart which entries are committed.
+    // This write ensures that the lagging node knows after its restart which entries are committed.
     cluster.write(leader, "before").await;
     cluster.converge().await;
     Box::pin(cluster.stop_node(lags)).await;
@@ -172,7 +173,7 @@ async fn an_older_copy_and_a_node_that_lags_do_not_elect_each_other() {
     put_back(saved.path(), &cluster.data_dir(id));
     Box::pin(cluster.start_node(lags)).await;
     Box::pin(cluster.start_node(id)).await;
-    // One node says so, which is not enough to give up and enough to take part in nothing.
+    // One peer's claim is not enough for eviction, but is enough to stop participating in Raft.
     until("the copy is in doubt", || cluster.node(id).inner.peers.is_mute()).await;
     cluster.is_well(id);
     assert_ne!(cluster.node(lags).status().role, Role::Leader);
@@ -183,7 +184,7 @@ async fn an_older_copy_and_a_node_that_lags_do_not_elect_each_other() {
     cluster.is_well(lags);
 }
 
-/// The accuser has a barrier term and is a member. It is one of three all the same.
+/// The accuser is a member and holds a barrier key term, but it is only one of three nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_peer_ends_no_data_directory() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
@@ -198,7 +199,7 @@ async fn one_peer_ends_no_data_directory() {
             accuser.local_status(request).await
         };
         assert_eq!(code(accuse().await), None);
-        // The voters are asked, the accuser too, and their own states hold nothing against it.
+        // All voters are polled, including the accuser, and their states do not support the claim.
         until("it is sure again", || !node.inner.peers.is_mute()).await;
         cluster.is_well(accused);
         cluster.write(accused, &format!("after-the-claim-{accused}")).await;
@@ -206,8 +207,8 @@ async fn one_peer_ends_no_data_directory() {
     cluster.converge().await;
 }
 
-/// Two faults at once: nothing stops the two nodes that have lost the write. The node that has it must neither forget
-/// it nor end.
+/// A double fault: nothing stops the two nodes that have lost the write. The node that has it must neither discard it
+/// nor exit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_outlives_a_leader_that_has_lost_what_was_acknowledged() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
@@ -244,7 +245,7 @@ async fn a_node_outlives_a_leader_that_has_lost_what_was_acknowledged() {
 async fn ordinary_restarts_are_never_refused() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (_, followers) = cluster.leader_and_followers().await;
-    // The boots come too fast for the leader to take notice of each.
+    // Restart too quickly for the leader to register every boot.
     for _ in 0..5 {
         cluster.restart(followers[0]).await;
         cluster.is_well(followers[0]);
@@ -255,7 +256,7 @@ async fn ordinary_restarts_are_never_refused() {
     }
     cluster.isolate(followers[0], false);
     cluster.registered(followers[0]).await;
-    // All at once, in several orders: no leader knows any of the new boots.
+    // Restart all nodes at once, in several orders, so that no leader knows any of the new boots.
     for order in [[1, 2, 3], [3, 1, 2]] {
         for id in order {
             Box::pin(cluster.stop_node(id)).await;
@@ -324,7 +325,8 @@ async fn a_report_that_contradicts_the_state_is_refused_with_the_reason_and_a_tr
     );
     assert_eq!(code(ask("nonsense".to_owned()).await), Some(Code::InvalidArgument));
 
-    // A node compares a peer's report with its own directory: a boot that it has reported itself does not condemn it.
+    // A node checks a peer's claim against its own directory. A boot that the node itself reported is no evidence of a
+    // rollback.
     let mut to_node = client(&cluster, voter, id);
     let mut request = tonic::Request::new(pb::LocalStatusRequest {});
     let known = format!("{data} {} {:016x} current", boot.counter, boot.nonce);

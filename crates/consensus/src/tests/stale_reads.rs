@@ -1,4 +1,4 @@
-//! The waits that stale reads skip, and those that they never skip.
+//! Tests of what stale reads do and do not wait for.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,12 @@ use crate::peer::server::EARLY_ANSWERS;
 use crate::replica::Tuning;
 use crate::{Replica, Timing};
 
-/// Long enough for a read that need not wait, short for one that waits in vain.
+/// A deadline long enough for a read that does not block, and short for one that is expected to time out.
 fn brief() -> Instant {
     Instant::now() + Duration::from_millis(300)
 }
 
-/// Returns whether a stale read, of whatever age, sees a secret.
+/// Returns whether a stale read of any age sees a secret.
 async fn sees_at_once(node: &Replica, name: &str) -> bool {
     has(&node.read_stale(LIMIT, soon()).await.unwrap().published.state, name)
 }
@@ -41,7 +41,7 @@ async fn a_node_that_is_behind_serves_stale_reads_at_once_and_no_others() {
     let fresh = node.read_stale(Duration::ZERO, soon()).await.unwrap();
     assert!(has(&fresh.published.state, "after"));
     assert_eq!(fresh.age, Duration::ZERO);
-    // The leader's own data is never old.
+    // The leader's own data is never stale.
     cluster.write(followers[1], "last").await;
     assert!(sees_at_once(&cluster.node(leader), "last").await);
 }
@@ -56,7 +56,7 @@ async fn no_stale_read_is_served_before_the_last_change_of_identity_or_keys_is_a
     cluster.hold_state(followers[0], true);
     cluster.bootstrap().await;
     cluster.write(leader, "after").await;
-    // The bound on the data would allow it.
+    // The staleness bound alone would allow this read.
     assert_eq!(node.read_stale(LIMIT, brief()).await.unwrap_err(), NoQuorum);
     assert!(cluster.node(leader).read_stale(LIMIT, soon()).await.is_ok());
 
@@ -70,7 +70,7 @@ async fn no_stale_read_is_served_before_the_last_change_of_identity_or_keys_is_a
     cluster.hold_state(followers[0], false);
 }
 
-/// A leader asks others whether they still follow it, and they know that without a disk.
+/// Followers can confirm their leader without disk I/O.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_read_waits_for_the_write_of_another() {
     let cluster = Cluster::start().await;
@@ -92,7 +92,7 @@ async fn no_read_waits_for_the_write_of_another() {
     for id in 1..=3 {
         assert!(cluster.sees(id, "before").await && !cluster.sees(id, "after").await, "{id}");
     }
-    // No disk may hang for ever and leave more and more answers behind.
+    // A hung disk must not accumulate an unbounded number of pending responses.
     let kept: Vec<_> = cluster.all().iter().map(|node| node.inner.early_answers.clone()).collect();
     let mut used_up = Vec::new();
     for answers in &kept {
@@ -109,7 +109,7 @@ async fn no_read_waits_for_the_write_of_another() {
     }
 }
 
-/// A policy decides on access, so it is no data that may be old.
+/// Policies control access, so they must never be stale.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_stale_read_is_served_before_the_last_change_of_a_policy_is_applied() {
     let cluster = Cluster::start().await;
@@ -152,7 +152,7 @@ async fn a_node_that_was_started_again_takes_its_whole_checkpoint_for_a_change_o
     assert!(restarted.applied_index > checkpoint);
 }
 
-/// A caller that lost its access in the meantime would still have it on that leader.
+/// That leader would still authorize a caller whose access has since been revoked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_was_cut_off_serves_no_stale_reads() {
     let cluster = Cluster::start().await;

@@ -1,4 +1,4 @@
-//! A cluster whose level rises and falls while its nodes run different releases.
+//! Tests of raising and lowering the cluster's level while nodes run different releases.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::{DataDirError, HourlyDigest, MembershipError, Replica, StartError, Up
 
 const SECOND: Level = Level(2);
 
-/// A cluster that was made by a release before levels, and then upgraded.
+/// Starts a cluster that was created by a release that predates levels, and then upgraded.
 async fn upgraded() -> Cluster {
     let cluster = Cluster::start_empty(FAST, Tuning::default()).await;
     let first = Bootstrap { level: Level::FIRST, ..bootstrap() };
@@ -22,7 +22,7 @@ async fn upgraded() -> Cluster {
     cluster
 }
 
-/// Starts a node again with a program that knows these levels.
+/// Restarts a node with a binary that supports `levels`.
 async fn replace_program(cluster: &mut Cluster, id: u64, levels: Levels) {
     Box::pin(cluster.stop_node(id)).await;
     cluster.levels.insert(id, levels);
@@ -40,7 +40,7 @@ async fn until_all_have(cluster: &Cluster, level: Level) {
     until("one level everywhere", || nodes.iter().all(|node| node.local_state().state.level() == level)).await;
 }
 
-/// One look of the leader, to which a day has passed.
+/// Runs one automatic upgrade check on the leader, as if a day had passed.
 async fn look_of_leader(cluster: &Cluster) -> Replica {
     let (leader, _) = cluster.leader_and_followers().await;
     let leader = cluster.node(leader);
@@ -65,12 +65,12 @@ async fn the_level_rises_when_all_can_and_falls_until_the_old_program_starts_aga
     let held = cluster.node(2).hold_upgrade().await.unwrap();
     assert!(held.held && held.level == SECOND);
     assert_eq!(cluster.node(2).finalize_upgrade().await.unwrap().level, Level::NEWEST);
-    // A hold also ends when there is no higher level to raise the cluster to.
+    // Finalizing releases a hold even when there is no higher level.
     assert!(cluster.node(2).hold_upgrade().await.unwrap().held);
     assert!(!cluster.node(2).finalize_upgrade().await.unwrap().held);
     assert_eq!(cluster.node(2).revert_upgrade(Level::NEWEST).await.unwrap().level, SECOND);
 
-    // The old program finds the level before anything else, and no such node is added.
+    // The old binary detects the level before anything else, and a node running it cannot be added.
     Box::pin(cluster.stop_node(3)).await;
     cluster.levels.insert(3, Levels::UNNAMED);
     let old = cluster.try_start(3).await;
@@ -93,7 +93,7 @@ async fn the_level_rises_when_all_can_and_falls_until_the_old_program_starts_aga
     let in_files: Vec<_> = reverted.nodes.values().map(|node| node.as_ref().unwrap().report.in_files).collect();
     assert_eq!(in_files, [Level::FIRST; 3]);
     replace_program(&mut cluster, 3, Levels::UNNAMED).await;
-    // After a fall the cluster takes only proposals that were decided on a newer state.
+    // After a downgrade, the cluster accepts only proposals based on a newer state.
     cluster.node(3).propose_own(create("after-the-way-back").command, LIMIT).await.unwrap().outcome.unwrap();
     assert!(cluster.sees(1, "through-the-old-one").await);
     cluster.converge().await;
@@ -104,7 +104,7 @@ async fn a_program_that_is_given_a_level_that_it_does_not_know_ends_and_says_so(
     let mut cluster = upgraded().await;
     replace_program(&mut cluster, 3, Levels::UNNAMED).await;
     let old = cluster.node(3);
-    // No node proposes that while a member does not know the level.
+    // No node would propose this while a member does not support the level.
     let rise = SetLevel { from: Level::FIRST, to: SECOND, held: false };
     cluster.propose_on(1, proposal(77, Command::SetLevel(rise))).await.unwrap().outcome.unwrap();
     let said = tokio::time::timeout(LIMIT, old.failed()).await.unwrap();
@@ -129,13 +129,13 @@ async fn members_compare_their_states_each_hour_and_a_difference_keeps_the_level
     let tell = async |digest, differing: &[NodeId]| {
         *lock(&cluster.node(3).inner.publisher.digests.last) = Some(digest);
         let node = cluster.node(1);
-        // A peer may answer too late for one comparison.
+        // A peer may respond too late for a given comparison.
         let compared = async { while !node.inner.compare_digests().await.iter().eq(differing) {} };
         tokio::time::timeout(LIMIT, compared).await.expect("the digests are compared");
     };
     tell(HourlyDigest { digest: [0; 32], ..right }, &[NodeId(3)]).await;
     assert_eq!(look_of_leader(&cluster).await.local_state().state.level(), Level::FIRST);
-    // The difference counts on while the digests are of different hours.
+    // The mismatch stands while the digests are from different hours.
     tell(HourlyDigest { index: right.index + 1, ..right }, &[NodeId(3)]).await;
     let said = refused(cluster.node(1).finalize_upgrade().await);
     assert!(said.starts_with("node 3 has another state"), "{said}");

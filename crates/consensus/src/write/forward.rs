@@ -1,4 +1,4 @@
-//! Proposals on their way to the leader. Those that wait go together: most of a call's cost does not depend on how
+//! Forwards proposals to the leader. Queued proposals are batched, because most of an RPC's cost is independent of how
 //! many it carries.
 
 use std::error::Error;
@@ -13,9 +13,9 @@ use crate::peer::client::Traffic;
 use crate::replica::Inner;
 use crate::write::propose::Attempt;
 
-/// Calls to the leader at once. While all are under way, proposals gather for the next.
+/// Maximum concurrent RPCs to the leader. While all are in flight, proposals accumulate for the next one.
 const CALLS: usize = 4;
-/// Proposals in one call.
+/// Maximum proposals per RPC.
 const PROPOSALS_PER_CALL: usize = 256;
 
 struct Waiting {
@@ -23,10 +23,10 @@ struct Waiting {
     attempt: oneshot::Sender<Attempt>,
 }
 
-/// The queue of proposals for the leader.
+/// The queue of proposals to forward to the leader.
 pub(crate) struct Forward(mpsc::Sender<Waiting>);
 
-/// The other end, for [`run`].
+/// The receiving end of the queue, consumed by [`run`].
 pub(crate) struct Queue(mpsc::Receiver<Waiting>);
 
 impl Forward {
@@ -35,7 +35,7 @@ impl Forward {
         (Self(waiting), Queue(queue))
     }
 
-    /// Makes one attempt at having the leader append a sealed proposal.
+    /// Makes one attempt to forward an encrypted proposal to the leader.
     pub(crate) async fn send(&self, proposal: Bytes) -> Attempt {
         if proposal.len() > limits::LOG_PAYLOAD_BYTES {
             tracing::error!(bytes = proposal.len(), "a proposal is too large for the log");
@@ -50,10 +50,10 @@ impl Forward {
 }
 
 impl Queue {
-    /// The proposals of the next call; none when there will be no more.
+    /// Returns the next batch, or `None` once the queue is closed.
     async fn next(&mut self) -> Option<Vec<Waiting>> {
         let first = self.0.recv().await?;
-        // Requests that have arrived with the first one are read before the call, and share it.
+        // Yield so that requests that arrived together with the first one can share its RPC.
         tokio::task::yield_now().await;
         let mut bytes = first.proposal.len();
         let mut batch = vec![first];
@@ -62,13 +62,13 @@ impl Queue {
             bytes += waiting.proposal.len();
             batch.push(waiting);
         }
-        // Proposals whose deadline has passed have no caller any more.
+        // Skip proposals whose callers have already timed out.
         batch.retain(|waiting| !waiting.attempt.is_closed());
         Some(batch)
     }
 }
 
-/// Forwards until the replica is gone.
+/// Forwards proposals until the replica is dropped.
 pub(crate) async fn run(inner: Weak<Inner>, mut queue: Queue) {
     let calls = Arc::new(Semaphore::new(CALLS));
     while let Ok(call) = calls.clone().acquire_owned().await {
@@ -90,18 +90,18 @@ impl Inner {
         let answer = match self.call_leader(proposals).await {
             Ok(response) => response.results,
             Err(attempt) => {
-                // A caller that gave up does not want the answer.
+                // A send fails only if the caller has been cancelled.
                 waiting.into_iter().for_each(|waiting| drop(waiting.send(attempt())));
                 return;
             }
         };
-        // Dropping a sender without an answer means unknown.
+        // Dropping a sender without a result reports an unknown outcome.
         for (waiting, result) in waiting.into_iter().zip(answer) {
             drop(waiting.send(result.into()));
         }
     }
 
-    /// Makes one call to the leader. An error says what its attempts came to.
+    /// Sends one batch to the leader. On failure, the error yields the result for each proposal in the batch.
     async fn call_leader(&self, proposals: Vec<Bytes>) -> Result<pb::ProposeResponse, fn() -> Attempt> {
         let leader = self.leader().filter(|leader| *leader != self.id);
         let client = leader.and_then(|leader| self.peer_client(leader, Traffic::Forward));
@@ -119,8 +119,8 @@ impl Inner {
     }
 }
 
-/// Returns whether a request may have left this node. False only if there was no connection to send it on, or if the
-/// peer says that it looked at nothing but the certificate.
+/// Returns whether a request may have been delivered. Returns `false` only if no connection could be established, or if
+/// the peer rejected the caller without processing the request.
 pub(crate) fn was_sent(status: &tonic::Status) -> bool {
     if matches!(status.code(), tonic::Code::PermissionDenied | tonic::Code::Unauthenticated) {
         return false;

@@ -1,12 +1,12 @@
-//! Proposals: they go to the leader and come back with an honest answer.
+//! Proposals: submits commands to the leader, retries them, and reports whether they were applied.
 //!
-//! A proposal may be made on any node; one hop brings it to the leader. It is sealed by the barrier under the
-//! follower's id on its way, because the leader believes the principal that it names: only a node that holds a term may
-//! name one.
+//! A proposal can be made on any node and reaches the leader in one hop. In transit it is encrypted by the encryption
+//! barrier and bound to the follower's ID. The leader trusts the principal named in a proposal, so only a node that
+//! holds a key term may name one.
 //!
-//! Each attempt carries the same id, so a later attempt cannot apply the command twice. It gets the remembered outcome
-//! if an earlier attempt was applied; if it is applied itself, the earlier one gets that outcome when its turn comes. A
-//! proposal whose fate is still not known at the deadline is answered as [`ProposeError::Unknown`].
+//! Every attempt carries the same proposal ID, so a retry cannot apply the command twice: whichever attempt is applied
+//! first determines the outcome, and the others receive the stored result. A proposal whose outcome is still unknown at
+//! the deadline fails with [`ProposeError::Unknown`].
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -28,19 +28,19 @@ use crate::replica::Inner;
 /// A proposal that was committed and applied.
 #[derive(Clone, Debug)]
 pub struct Receipt {
-    /// The log index.
     pub index: u64,
-    /// The result, which may be a refusal.
+    /// The command's result, which may be a rejection.
     pub outcome: Outcome,
 }
 
-/// A proposal without a result.
+/// Why a proposal has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// The proposal was not appended anywhere: no leader before the deadline, or too much under way.
+    /// The proposal was definitely not appended: there was no leader before the deadline, or too many proposals were in
+    /// flight.
     #[error("the proposal was not made: no leader, or too many proposals under way")]
     Unavailable,
-    /// The proposal may have been appended, and may yet be applied.
+    /// The proposal may have been appended and may still be applied.
     #[error("the fate of the proposal is not known")]
     Unknown,
 }
@@ -48,22 +48,22 @@ pub enum ProposeError {
 /// The result of one attempt.
 pub(crate) enum Attempt {
     Applied(Receipt),
-    /// The node that was asked does not lead, or was not reached. Nothing was appended.
+    /// The target is not the leader or was unreachable. Nothing was appended.
     NotLeader,
-    /// The leader has too much under way, or the proposal is too large. Nothing was appended.
+    /// The leader has too many proposals in flight, or the proposal is too large. Nothing was appended.
     Busy,
-    /// Perhaps appended.
+    /// The proposal may have been appended.
     Unknown,
 }
 
-/// The proposals that this node has appended and not answered yet, of its own and of followers.
+/// Counts the local and forwarded proposals that this node has appended and not yet completed.
 #[derive(Default)]
 pub(crate) struct InFlight(AtomicUsize);
 
 struct Counted<'a>(&'a InFlight);
 
 impl InFlight {
-    /// Counts one more, if it is within the bound.
+    /// Reserves a slot, or returns `None` if the limit is reached.
     fn enter(&self) -> Option<Counted<'_>> {
         let counted = Counted(self);
         let before = self.0.fetch_add(1, Ordering::Relaxed);
@@ -77,10 +77,10 @@ impl Drop for Counted<'_> {
     }
 }
 
-/// A proposal with the forms that its attempts need.
+/// A proposal and its cached encoding, reused across attempts.
 struct Pending {
     envelope: Envelope,
-    /// Encoded for the leader when it is forwarded first.
+    /// Encoded when the proposal is first forwarded.
     encoded: Option<Vec<u8>>,
 }
 
@@ -91,7 +91,8 @@ impl Pending {
 }
 
 impl Inner {
-    /// Proposes a command of the cluster's own, which was decided on the state of that log index, for so long.
+    /// Proposes a command as the system principal. `decided_at` is the log index of the state that the command is based
+    /// on.
     pub(crate) async fn propose_own(
         &self,
         command: Command,
@@ -105,7 +106,7 @@ impl Inner {
         self.propose(proposal, Instant::now() + timeout).await
     }
 
-    /// Proposes until there is an answer or the deadline has passed.
+    /// Proposes a command, retrying until it has a result or the deadline passes.
     pub(crate) async fn propose(&self, proposal: Proposal, deadline: Instant) -> Result<Receipt, ProposeError> {
         let mut pending = Pending { envelope: Envelope { proposal, stamped: Timestamp::ZERO }, encoded: None };
         let mut perhaps_appended = false;
@@ -118,14 +119,14 @@ impl Inner {
             }
             match tokio::time::timeout_at(deadline.into(), self.attempt(&mut pending)).await {
                 Ok(Attempt::Applied(receipt)) => {
-                    // The result of the earlier attempt is forgotten, so its fate is not known any more.
+                    // The result of the earlier attempt has been garbage collected, so its outcome is unknown.
                     let forgotten = matches!(receipt.outcome, Err(Refusal::Forgotten));
                     return if forgotten && perhaps_appended { Err(ProposeError::Unknown) } else { Ok(receipt) };
                 }
                 Ok(Attempt::Unknown) => perhaps_appended = true,
                 Ok(Attempt::NotLeader) => {}
                 Ok(Attempt::Busy) => return Err(fate(perhaps_appended)),
-                // The attempt was cut off in the middle.
+                // The deadline passed while the attempt was in flight.
                 Err(_) => return Err(ProposeError::Unknown),
             }
             if Instant::now() + limits::LEADER_RETRY_PAUSE >= deadline {
@@ -146,11 +147,11 @@ impl Inner {
         }
     }
 
-    /// Stamps, seals and appends on this node, which should be the leader.
+    /// Timestamps, encrypts and appends a proposal on this node, which is expected to be the leader.
     async fn append(&self, envelope: &mut Envelope) -> Attempt {
         if !self.allows(&envelope.proposal.command) {
-            // The proposer has applied a rise of the level that this node is about to apply, or the other way round. It
-            // looks and tries again.
+            // The proposer and this node have not both applied a level change yet. The proposer checks again and
+            // retries.
             return Attempt::NotLeader;
         }
         let Some(_counted) = self.in_flight.enter() else { return Attempt::Busy };
@@ -164,7 +165,7 @@ impl Inner {
             );
             return Attempt::Busy;
         }
-        // This node need not open again what it has just sealed; at most as many are kept as are counted.
+        // Cache the plaintext so that this node need not decrypt it again. The in-flight limit bounds the cache.
         let _kept = self.codec.keep(&sealed, envelope);
         match self.raft.client_write(SealedCommand(sealed)).await {
             Ok(response) => match response.data {
@@ -174,19 +175,20 @@ impl Inner {
                 }
                 None => Attempt::Unknown,
             },
-            // openraft answers so only if it has appended nothing.
+            // openraft returns this only if it has appended nothing.
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Attempt::NotLeader,
-            // Appended here and then overtaken by another leader, or this node is stopping.
+            // Appended here and then superseded by another leader, or this node is stopping.
             Err(_) => Attempt::Unknown,
         }
     }
 
-    /// Seals a proposal for the leader. Each attempt does it anew: a term may have been retired since the last one.
+    /// Encrypts a proposal for the leader. Done for each attempt, because a key term may have been retired since the
+    /// last one.
     fn seal_forwarded(&self, encoded: &[u8]) -> Bytes {
         self.barrier.seal(SealedKind::ForwardedProposal, &self.id.0.to_le_bytes(), encoded).into()
     }
 
-    /// Appends the proposals of a follower. They are not forwarded again.
+    /// Appends proposals from a follower. They are never forwarded a second time.
     pub(crate) async fn append_forwarded(&self, follower: NodeId, proposals: &[Bytes]) -> pb::ProposeResponse {
         let results = proposals.iter().map(|proposal| self.append_sealed(follower, proposal));
         pb::ProposeResponse { results: join_all(results).await }
@@ -196,7 +198,7 @@ impl Inner {
         let opened = self.barrier.open(SealedKind::ForwardedProposal, &follower.0.to_le_bytes(), proposal);
         let attempt = match opened.map(|encoded| codec::decode_proposal(&encoded)) {
             Ok(Ok(proposal)) => self.append(&mut Envelope { proposal, stamped: Timestamp::ZERO }).await,
-            // The follower has applied a change of the keyring that this node is about to apply. It tries again.
+            // The follower has applied a keyring change that this node has not applied yet. It will retry.
             Err(OpenError::UnknownTerm(_)) => Attempt::NotLeader,
             Err(error) => {
                 tracing::error!(%follower, %error, "a forwarded proposal cannot be opened");

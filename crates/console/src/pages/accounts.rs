@@ -1,4 +1,4 @@
-//! The accounts of tenants.
+//! The page that lists and creates tenant accounts.
 
 use api::accounts::{CreateAccountInput, ListAccountsInput};
 use askama::Template;

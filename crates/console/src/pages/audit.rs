@@ -1,4 +1,4 @@
-//! Searches in the audit trail.
+//! The audit trail search page.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use types::{ApiError, Timestamp};
 use crate::request::{Visit, ask, input};
 use crate::response_tree::Doc;
 
-/// Parameters with the attributes that they stand for, and the options of `conclave audit lookup`.
+/// Each filter's query parameter, lookup attribute and `conclave audit lookup` flag.
 const ATTRIBUTES: [(&str, &str, &str); 3] =
     [("user", "Username", "--user"), ("secret", "ResourceName", "--resource"), ("event", "EventName", "--event")];
 
@@ -20,7 +20,7 @@ const ATTRIBUTES: [(&str, &str, &str); 3] =
 #[template(path = "audit.html")]
 struct Page<'a> {
     visit: &'a Visit<'a>,
-    /// Each event with its record.
+    /// Each event with its parsed CloudTrail record.
     events: Vec<(&'a Doc, Value)>,
     next: &'a Doc,
     /// True if the search stopped before it reached the oldest event.
@@ -36,7 +36,7 @@ impl Page<'_> {
         service::caller_name(record)
     }
 
-    /// The object of an event: the name that the request gave, or else the end of its ARN.
+    /// Returns the event's resource: the name in the request, or else the resource part of its ARN.
     fn object<'v>(event: &'v Doc, record: &'v Value) -> &'v str {
         let given = ["secretId", "name"].into_iter().find_map(|member| record["requestParameters"][member].as_str());
         let arn =
@@ -76,7 +76,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Page { visit, events, next, has_more: !next.text().is_empty() })
 }
 
-/// The start of a day that is written like 2026-12-24.
+/// Parses a date such as 2026-12-24 as midnight UTC.
 fn day(text: &str) -> Option<Timestamp> {
     let start: jiff::Timestamp = format!("{text}T00:00:00Z").parse().ok()?;
     u64::try_from(start.as_millisecond()).ok().map(Timestamp::from_millis)

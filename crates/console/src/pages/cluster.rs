@@ -1,4 +1,4 @@
-//! The members of the cluster, and the load of this node. The page works without a quorum.
+//! The cluster page: member status and this node's load. It works without a quorum.
 
 use api::cluster::{ListQuotasInput, StatusInput, TransferLeaderInput};
 use api::console::DescribeNodeLoadInput;
@@ -30,7 +30,7 @@ struct Page<'a> {
     quotas: Doc,
 }
 
-/// The nodes that answer and are not sealed.
+/// Returns the status of the nodes that are reachable and unsealed.
 fn serving(status: &Doc) -> impl Iterator<Item = &Doc> {
     status["Nodes"]
         .list()
@@ -44,7 +44,7 @@ fn has_quorum(status: &Doc) -> bool {
 }
 
 impl Page<'_> {
-    /// The health of the cluster: a class of the stylesheet, and a sentence.
+    /// Returns a CSS class and a sentence that summarize the cluster's health.
     fn health(&self) -> (&'static str, String) {
         let is_learner = |facts: &Doc| facts["Role"].text() == "learner";
         let nodes = self.status["Nodes"].list();

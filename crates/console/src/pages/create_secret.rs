@@ -1,6 +1,7 @@
-//! "Store a new secret": the four steps of AWS's console.
+//! The "Store a new secret" wizard, with the same four steps as the AWS console.
 //!
-//! The steps are one form, which the script shows one step at a time. So the value travels once, with "Store".
+//! All steps are one form, which the script reveals step by step. The secret value is therefore sent only once, on
+//! "Store".
 
 use api::console::PreviewScheduleInput;
 use api::keys::{DescribeKeyInput, ListAliasesInput};
@@ -39,7 +40,7 @@ impl Page<'_> {
         key_value_editor::typed(&self.visit.form)
     }
 
-    /// The step with the field that the form was refused for, from 0.
+    /// Returns the 0-based index of the step that contains the rejected field.
     fn step(&self) -> usize {
         let is_of_name = |error: &ApiError| {
             [ErrorCode::ResourceExists, ErrorCode::InvalidRequest, ErrorCode::MalformedPolicyDocument]
@@ -61,7 +62,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
 
 pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, name) = (&visit.form, visit.form.some("name").unwrap_or_default());
-    // All that can be checked is checked before anything is made.
+    // Validate as much as possible before creating anything.
     SecretName::parse(&name).map_err(|error| refused(format!("Secret name: {error}")))?;
     let (value, policy) = (value(form)?, form.some("policy"));
     if let Some(policy) = &policy {
@@ -111,7 +112,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     Ok(go(&if has_warnings { format!("{url}&tab=access") } else { url }, "stored"))
 }
 
-/// Refuses a policy that PutResourcePolicy would refuse, if the visitor may have it checked.
+/// Rejects a policy that PutResourcePolicy would reject. Skips the check if the user may not validate policies.
 async fn must_pass(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError> {
     match ask!(visit, ValidateResourcePolicyInput { resource_policy: policy }) {
         Ok(checked) if !checked["PolicyValidationPassed"].is_there() => {
@@ -123,13 +124,14 @@ async fn must_pass(visit: &Visit<'_>, policy: &str) -> Result<(), ApiError> {
     }
 }
 
-/// The key that the form names. A new one is made only for a name that is free.
+/// Returns the KMS key selected in the form. A new key is created only if the secret name is available.
 async fn key(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> {
     if visit.form.get("kms") != "new" {
         return Ok(visit.form.some("kms"));
     }
     let alias = keys::alias(&visit.form.some("alias").ok_or_else(|| refused("Give the new key an alias."))?)?;
-    // CreateSecret tells a second click on "Store" from a name that is taken.
+    // If both the secret and the key exist, CreateSecret distinguishes a repeated click on "Store" from a name
+    // conflict.
     if ask!(visit, DescribeSecretInput { secret_id: name }).is_err() {
         keys::create(visit, &alias, None).await?;
     } else if ask!(visit, DescribeKeyInput { key_id: alias.as_str() }).is_err() {
@@ -138,7 +140,7 @@ async fn key(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> 
     Ok(Some(alias))
 }
 
-/// The value in the form that was chosen.
+/// Returns the secret value from the selected input mode.
 fn value(form: &Fields) -> Result<Plaintext, ApiError> {
     let text = match (form.get("type"), form.get("form")) {
         ("database", _) => credentials(form)?,
@@ -149,7 +151,7 @@ fn value(form: &Fields) -> Result<Plaintext, ApiError> {
     Ok(Plaintext::copy_from(text.as_bytes()))
 }
 
-/// The credentials of a database, in AWS's JSON.
+/// Returns database credentials in AWS's JSON format.
 fn credentials(form: &Fields) -> Result<Part, ApiError> {
     if !["host", "username", "password"].iter().all(|key| form.has(key)) {
         return Err(refused("Credentials for a database need a user name, a password and a server address."));
@@ -160,11 +162,11 @@ fn credentials(form: &Fields) -> Result<Part, ApiError> {
     let texts =
         ["engine", "host", "dbname", "username"].into_iter().filter_map(|key| Some((key, form.some(key)?.into())));
     let members: Vec<_> = texts.chain([("password", form.lines("password"))]).chain(port).collect();
-    // The port is a number.
+    // This template makes the port a JSON number.
     Ok(diff::object(r#"{"port":0}"#, &members))
 }
 
-/// Tags from lines of the form `KEY=VALUE`.
+/// Parses tags from `KEY=VALUE` lines.
 fn tags(lines: &str) -> Option<Vec<TagInput>> {
     let tag = |line: &str| {
         let (key, value) = line.split_once('=').unwrap_or((line, ""));
@@ -174,12 +176,12 @@ fn tags(lines: &str) -> Option<Vec<TagInput>> {
         .filter(|tags| !tags.is_empty())
 }
 
-/// The answer to a name while it is typed.
+/// The live validation of a secret name as the user types it.
 #[derive(Template)]
 #[template(path = "name_check.html")]
 struct NameCheck {
     text: String,
-    /// The page of the secret that has the name.
+    /// The URL of the existing secret with this name.
     taken_by: Option<String>,
 }
 

@@ -1,4 +1,5 @@
-//! "Let a program read a secret": a user or a role, the least policy, a key and the code, in one form.
+//! The form that grants an application read access to secrets. In one step it picks a user or role, attaches a
+//! least-privilege policy, creates an access key and shows sample code.
 
 use api::identity::{
     CreateAccessKeyInput, CreateUserInput, GetUserInput, ListUsersInput, PutRolePolicyInput, PutUserPolicyInput,
@@ -22,11 +23,11 @@ const SECRETS: usize = 10;
 struct Page<'a> {
     visit: &'a Visit<'a>,
     users: Doc,
-    /// The policy that would be given, once it was asked for.
+    /// A preview of the policy, once requested.
     policy: Option<String>,
 }
 
-/// An access key, which is shown this once.
+/// The page that shows a new access key, once only.
 #[derive(Template)]
 #[template(path = "new_key.html")]
 struct NewKey<'a> {
@@ -38,7 +39,7 @@ struct NewKey<'a> {
     back: &'a str,
 }
 
-/// Shows the access key in the answer of CreateAccessKey or CreateAccount.
+/// Shows the access key from a CreateAccessKey or CreateAccount response.
 pub(super) fn new_key(visit: &Visit<'_>, made: &Doc, sample: Option<&str>, back: &str) -> Result<Response, ApiError> {
     let id = if made["AccessKey"].is_there() { &made["AccessKey"] } else { made }["AccessKeyId"].text();
     visit.show(&NewKey { visit, id, secret: made["SecretAccessKey"].text(), sample, back })
@@ -58,7 +59,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if visit.action() != "grant" {
         return visit.show(&Page { visit, users: Doc::Absent, policy: Some(policy) });
     }
-    // Another grant has another name, and so replaces none.
+    // The name depends on the content, so a different grant never overwrites an earlier one.
     let policy_name = format!("read-secrets-{}", hex::encode(&Sha256::digest(&policy)[..4]));
     if form.get("kind") == "role" {
         ask!(visit, PutRolePolicyInput { role_name: name, policy_name: policy_name, policy_document: policy })?;
@@ -80,7 +81,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     new_key(visit, &made, secrets.first().copied(), &person_url("user", name))
 }
 
-/// The policy that allows reading these secrets, and using their keys for nothing else.
+/// Returns a policy that allows reading these secrets, and using their KMS keys for that purpose only.
 async fn least_policy(visit: &Visit<'_>, names: &[&str]) -> Result<String, ApiError> {
     let (mut secrets, mut keys) = (Vec::new(), Vec::new());
     for name in names {

@@ -13,7 +13,7 @@ use crate::request::{Visit, ask, ask_for_part, go, unknown_action};
 use crate::response_tree::Doc;
 
 const PAGE: i64 = 100;
-/// The tabs: their kinds, their labels, and the members of an answer that have the list and a name.
+/// The tabs. `list` and `name` are the response fields that hold the list and each item's name.
 const TABS: [Tab; 5] = [
     Tab { kind: "user", label: "Users", list: "Users", name: "UserName", command: "list-users" },
     Tab { kind: "role", label: "Roles", list: "Roles", name: "RoleName", command: "list-roles" },
@@ -34,7 +34,7 @@ struct Tab {
     label: &'static str,
     list: &'static str,
     name: &'static str,
-    /// The subcommand of `conclave iam` that lists them.
+    /// The equivalent `conclave iam` subcommand.
     command: &'static str,
 }
 
@@ -48,7 +48,7 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    /// The document in the form for a new role or policy.
+    /// Returns the policy document that prefills the form for a new role or policy.
     fn document(&self) -> String {
         let statement = match self.tab.kind {
             _ if self.visit.is_post() => return self.visit.form.get("document").to_owned(),
@@ -63,7 +63,7 @@ impl Page<'_> {
     }
 }
 
-/// The address of the page of a user, a role, a group or a policy.
+/// Returns the URL of the page of a user, role, group or policy.
 pub(super) fn person_url(kind: &str, name: &str) -> String {
     format!("/person?{}", query([("kind", kind), ("name", name)]))
 }

@@ -1,4 +1,4 @@
-//! The page of a user, a role or a group.
+//! The details page of a user, role or group.
 
 use api::identity as iam;
 use api::login_profiles::{
@@ -21,7 +21,7 @@ use super::managed_policy;
 use crate::request::{Visit, after, as_part, ask, ask_for_part, go, refused, unknown_action};
 use crate::response_tree::Doc;
 
-/// Asks for the operation of a user, a role or a group, whichever the page is of.
+/// Calls the user, role or group variant of an operation, depending on the page.
 macro_rules! ask_by_kind {
     ($visit:expr, $user:ident | $role:ident | $group:ident { $($members:tt)* }) => {
         match $visit.query.get("kind") {
@@ -37,7 +37,7 @@ macro_rules! ask_by_kind {
 struct Page<'a> {
     visit: &'a Visit<'a>,
     kind: &'a str,
-    /// The user, the role or the group.
+    /// The user, role or group itself.
     own: Doc,
     members: Doc,
     attached: Doc,
@@ -62,7 +62,7 @@ struct OfUser {
 struct MfaPage<'a> {
     visit: &'a Visit<'a>,
     serial: &'a str,
-    /// The seed, and its QR code in base 64; absent when the codes are asked for again.
+    /// The seed and its base64-encoded QR code. `None` when prompting for the codes again.
     seed: Option<(&'a str, String)>,
 }
 
@@ -182,7 +182,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     Ok(visit.back("saved"))
 }
 
-/// The ARN of a policy that may be named by its name alone: one of the account, or else a built-in one.
+/// Resolves a policy name or ARN to an ARN. The account's own policies take precedence over built-in ones.
 async fn policy_arn(visit: &Visit<'_>, given: &str) -> String {
     let built_in = format!("arn:aws:iam::aws:policy/{given}");
     let own = format!("arn:aws:iam::{}:policy/{given}", visit.visitor.account);
@@ -263,12 +263,12 @@ async fn act_on_credentials(visit: &Visit<'_>) -> Result<Response, ApiError> {
     Ok(visit.back("saved"))
 }
 
-/// Makes an MFA device. Its name begins with the user's, since the names of an account's devices have to differ.
+/// Creates a virtual MFA device. Device names must be unique in the account, so the user name is used as a prefix.
 async fn new_device(visit: &Visit<'_>) -> Result<Doc, ApiError> {
     let name = format!("{}-{}", visit.name(), visit.form.get("device").trim());
     let create = async || ask!(visit, CreateVirtualMFADeviceInput { virtual_mfa_device_name: name.as_str() });
     match create().await {
-        // A device whose codes were never entered is replaced. One that is in use cannot be deleted.
+        // Replace a device that was never activated. Deleting an active one fails.
         Err(error) if error.code == ErrorCode::EntityAlreadyExists => {
             let serial = format!("arn:aws:iam::{}:mfa/{name}", visit.visitor.account);
             ask!(visit, DeleteVirtualMFADeviceInput { serial_number: serial }).map_err(|_| error)?;

@@ -1,4 +1,4 @@
-//! The keys of a region, and the page of one.
+//! The list of a region's KMS keys, and the key details page.
 
 use api::console::SearchSecretsInput;
 use api::keys::{
@@ -20,7 +20,7 @@ const PAGE: i64 = 25;
 #[template(path = "keys.html")]
 struct All<'a> {
     visit: &'a Visit<'a>,
-    /// Each key's id, description and aliases.
+    /// Each key's ID, metadata and aliases.
     keys: Vec<(String, Doc, String)>,
     next: Doc,
 }
@@ -68,7 +68,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&page)
 }
 
-/// The name of an alias, which may have been typed without `alias/`.
+/// Validates an alias name, adding the `alias/` prefix if it is missing.
 pub(super) fn alias(typed: &str) -> Result<String, ApiError> {
     let name = format!("alias/{}", typed.trim_start_matches("alias/"));
     let is_own = AliasName::parse(&name).is_ok() && !name.starts_with("alias/aws/");
@@ -79,7 +79,7 @@ pub(super) fn alias(typed: &str) -> Result<String, ApiError> {
     }
 }
 
-/// Makes a key with an alias that is free, and returns its id.
+/// Creates a key with an unused alias and returns the key ID.
 pub(super) async fn create(visit: &Visit<'_>, alias: &str, description: Option<String>) -> Result<String, ApiError> {
     match ask!(visit, DescribeKeyInput { key_id: alias }) {
         Err(error) if error.code == ErrorCode::NotFound => {}

@@ -1,4 +1,5 @@
-//! The page of a managed policy. It shows the default version, and deletes old versions that are in the way.
+//! The managed policy page. It shows the default version, and deletes old versions when they block a save or a
+//! deletion.
 
 use api::identity::{
     CreatePolicyVersionInput, DeletePolicyInput, DeletePolicyVersionInput, GetPolicyInput, GetPolicyVersionInput,
@@ -30,7 +31,7 @@ async fn default_version(visit: &Visit<'_>, policy: &Doc) -> Result<Doc, ApiErro
     )
 }
 
-/// The ids of the versions other than the default one, the oldest one first.
+/// Returns the IDs of the non-default versions, oldest first.
 async fn old_versions(visit: &Visit<'_>) -> Result<Vec<String>, ApiError> {
     let listed = ask!(visit, ListPolicyVersionsInput { policy_arn: visit.name() })?;
     let old = listed["Versions"].list().iter().filter(|version| !version["IsDefaultVersion"].is_there());
@@ -44,7 +45,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Page { visit, version: default_version(visit, &policy).await?, policy })
 }
 
-/// Makes a document the default version.
+/// Saves `document` as the new default version. At the version limit, deletes the oldest version first.
 pub(super) async fn save(visit: &Visit<'_>, document: &str) -> Result<Doc, ApiError> {
     visit.must_be_based_on(&default_version(visit, &policy(visit).await?).await?["PolicyVersion"]["Document"])?;
     let create = async || {
@@ -64,7 +65,7 @@ pub(super) async fn save(visit: &Visit<'_>, document: &str) -> Result<Doc, ApiEr
     }
 }
 
-/// Deletes the policy with all its versions.
+/// Deletes the policy and all its versions.
 pub(super) async fn delete(visit: &Visit<'_>) -> Result<Doc, ApiError> {
     let policy = policy(visit).await?;
     if policy["AttachmentCount"].whole() + policy["PermissionsBoundaryUsageCount"].whole() > 0 {

@@ -1,7 +1,7 @@
-//! The pages by their paths.
+//! Routes requests to pages.
 //!
-//! Each page has `show`, and `act` for its forms. An action that is done sends the browser on, so that a reload repeats
-//! nothing. One that is refused is shown on its page.
+//! Each page has one handler that renders it and one that processes its forms. A successful form submission redirects,
+//! so that reloading does not repeat it. A failed one renders the page again with the error.
 
 mod accounts;
 mod audit;
@@ -35,7 +35,7 @@ use crate::layout::{Plain, shown, status_of};
 use crate::request::{Visit, caller, cookie, form, is_signed_out, unknown_action, with_cookie};
 use crate::{Console, Settings, assets};
 
-/// Bytes of a form: a value and a policy, with each of their bytes in three.
+/// Maximum form size: a secret value and a policy, where percent-encoding may triple every byte.
 const FORM_BYTES: usize = 512 << 10;
 const SEALED: &str = "The node is sealed, or still starts. `conclave operator seal-status` says why, and `conclave operator \
                       unseal` opens it.";
@@ -63,7 +63,7 @@ pub(crate) async fn answer(console: &Console, request: Request) -> Response {
 
 fn signed_out(head: &Parts) -> Response {
     let is_get = head.method != Method::POST;
-    // A link on another site arrives without the cookie. The same request from this page has it.
+    // A cross-site navigation omits the `SameSite=Strict` cookie. Reloading from this page sends it.
     if is_get && cookie(head).is_none() && head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
         return shown(
             StatusCode::OK,
@@ -121,7 +121,7 @@ fn failed(visit: &Visit<'_>, error: &ApiError) -> Response {
     visit.notice(status_of(error), title, &error.message, ("Back to secrets", "/"))
 }
 
-/// A page: true if its path begins with a region, and its name.
+/// A route: whether the path starts with a region, and the page name.
 type Page<'a> = (bool, &'a str);
 
 async fn show(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {

@@ -1,4 +1,4 @@
-//! Lint findings for the content of a policy editor. The `editor` macro shows them, so no editor goes without.
+//! Lint warnings for policy editors. The `editor` macro renders them, so every editor has them.
 
 use service::{PolicyKind, policy_warnings};
 

@@ -1,4 +1,4 @@
-//! The rotation of a secret, and the rotators of a region.
+//! A secret's Rotation tab, and the list of a region's rotators.
 
 use api::console::{DescribeSecretHistoryInput, PreviewScheduleInput};
 use api::rotations::{ListRotatorsInput, RetryRotationInput, RollBackRotationInput, TestRotatorInput};
@@ -25,7 +25,7 @@ struct Page<'a> {
     token: String,
 }
 
-/// A step on the line of time.
+/// A step in the rotation timeline.
 struct Step {
     name: &'static str,
     /// `done`, `failed`, `running` or `waiting`.
@@ -33,13 +33,13 @@ struct Step {
     text: String,
 }
 
-/// Returns whether a rotation has failed, or is under way after a failed try.
+/// Returns whether a rotation has failed or is being retried after a failure.
 pub(super) fn has_failed(rotation: &Doc) -> bool {
     if rotation["Ended"].is_there() { rotation["Result"].text() == "failed" } else { rotation["Failures"].whole() > 0 }
 }
 
 impl Page<'_> {
-    /// The state of a rotation: a class of the stylesheet, and a word.
+    /// Returns a CSS class and a label for the state of a rotation.
     fn state(rotation: &Doc) -> (&'static str, &str) {
         match (rotation["Result"].text(), has_failed(rotation)) {
             ("", true) => ("warn", "retrying"),
@@ -50,7 +50,8 @@ impl Page<'_> {
         }
     }
 
-    /// Returns whether a version has AWSPENDING and is not the current one: only such a rotation can go on or back.
+    /// Returns whether a version has AWSPENDING but not AWSCURRENT. Only then can the rotation be retried or rolled
+    /// back.
     fn is_unfinished(&self) -> bool {
         let mut stages = self.history["Versions"].list().iter().map(|version| &version["VersionStages"]);
         stages.any(|stages| stages.has("AWSPENDING") && !stages.has("AWSCURRENT"))
@@ -73,7 +74,7 @@ impl Page<'_> {
         STEPS.map(step).into()
     }
 
-    /// A field as it was typed, or else as the secret has it.
+    /// Returns a form field's submitted value, or else the secret's current setting.
     fn field(&self, name: &str) -> String {
         let (secret, rules) = (&self.head.secret, &self.head.secret["RotationRules"]);
         match name {
@@ -120,7 +121,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     Ok(visit.back("started"))
 }
 
-/// Has a secret rotated by the fields of the macro `rotation` in `parts.html`.
+/// Configures rotation from the fields of the `rotation` template macro.
 pub(super) async fn configure(visit: &Visit<'_>, name: &str, token: String) -> Result<Doc, ApiError> {
     let form = &visit.form;
     ask!(
@@ -138,7 +139,7 @@ pub(super) async fn configure(visit: &Visit<'_>, name: &str, token: String) -> R
     )
 }
 
-/// The answer to a schedule while it is typed.
+/// The live preview of a schedule as the user types it.
 #[derive(Template)]
 #[template(path = "schedule_check.html")]
 struct ScheduleCheck {

@@ -1,4 +1,4 @@
-//! The page of a secret: its head, its tabs, and the tab with tags, replicas and deletion.
+//! The secret page: the shared header, tab routing, and the Settings tab with tags, replicas and deletion.
 
 use api::console::{DescribeSecretHistoryInput, ExplainOwnAccessInput};
 use api::secrets::{
@@ -22,7 +22,7 @@ const TABS: [(&str, &str); 5] = [
     ("access", "Access"),
     ("more", "Settings"),
 ];
-/// The actions of the buttons on all tabs.
+/// The IAM actions behind the buttons on all tabs.
 const ACTIONS: [&str; 10] = [
     "GetSecretValue",
     "PutSecretValue",
@@ -36,11 +36,11 @@ const ACTIONS: [&str; 10] = [
     "RestoreSecret",
 ];
 
-/// The secret as all its tabs show it.
+/// The data shared by all tabs of a secret.
 pub(super) struct Head {
     pub(super) secret: Doc,
     pub(super) tab: &'static str,
-    /// True if the last rotation has failed, or has a step that fails.
+    /// Whether the latest rotation failed or is retrying a failed step.
     pub(super) is_failing: bool,
     denials: Doc,
 }
@@ -60,7 +60,7 @@ impl Head {
         Ok(Self { secret, tab, is_failing, denials })
     }
 
-    /// The message with which an action would be denied; empty if it would not.
+    /// Returns the denial message for `action`, or an empty string if it is allowed.
     pub(super) fn denial(&self, action: &str) -> &str {
         self.denials[format!("secretsmanager:{action}").as_str()].text()
     }
@@ -69,7 +69,7 @@ impl Head {
         TABS
     }
 
-    /// The region of the primary, if this is a replica.
+    /// Returns the primary region if this secret is a replica.
     pub(super) fn primary(&self, visit: &Visit<'_>) -> Option<&str> {
         Some(self.secret["PrimaryRegion"].text())
             .filter(|region| !region.is_empty() && *region != visit.region.as_str())

@@ -1,4 +1,4 @@
-//! The principals that can use a secret, and the editor of its policy.
+//! The Access tab: the principals that can use a secret, and its resource policy editor.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ struct Page<'a> {
 
 struct Trial {
     lint: Doc,
-    /// Principals whose access changes, each with the words for that; or the reason why they are not known.
+    /// The principals whose access would change, each with a description, or the error that prevented the comparison.
     changes: Result<Vec<(String, &'static str)>, String>,
 }
 

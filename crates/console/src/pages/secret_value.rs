@@ -1,6 +1,6 @@
-//! The value of a secret: shown, copied, edited, compared and rolled back. Each of these is a POST.
+//! Reveals, copies, edits, compares and rolls back secret values. All of these use POST.
 //!
-//! An edit names the version that it began with, and is stored only on that one.
+//! An edit records the version that it started from, and is saved only if that version is still current.
 
 use api::console::DescribeSecretHistoryInput;
 use api::secrets::{GetSecretValueInput, PutSecretValueInput, UpdateSecretVersionStageInput};
@@ -20,16 +20,15 @@ use crate::response_tree::Doc;
 
 const CURRENT: &str = "AWSCURRENT";
 
-/// A version's value.
 struct Value {
     version: String,
-    /// The text, or hexadecimal digits.
+    /// The text, or hex if the value is binary.
     text: Part,
     is_binary: bool,
 }
 
 impl Value {
-    /// The value of a version, or the current one.
+    /// Fetches the value of `version`, or of the current version.
     async fn of(visit: &Visit<'_>, version: Option<String>) -> Result<Self, ApiError> {
         let got = ask!(visit, GetSecretValueInput { secret_id: visit.name(), version_id: version })?;
         let bytes = got["SecretBinary"].bytes();
@@ -47,11 +46,11 @@ impl Value {
 struct Page<'a> {
     visit: &'a Visit<'a>,
     head: Head,
-    /// The version that is shown; empty while none is.
+    /// The ID of the displayed version, or empty if there is none.
     version: &'a str,
-    /// The keys, each with its value if that is shown.
+    /// The keys, each with its value if revealed.
     rows: Vec<(String, Option<Part>)>,
-    /// The whole value, if it is shown.
+    /// The entire value, if revealed.
     whole: Option<&'a Value>,
 }
 
@@ -66,16 +65,16 @@ impl Page<'_> {
 struct Editor<'a> {
     visit: &'a Visit<'a>,
     head: Head,
-    /// The version that the edit began with; empty for a secret without a value.
+    /// The version that the edit started from. Empty if the secret has no value.
     base: &'a str,
     text: &'a str,
     token: String,
-    /// The rows of the text, if it is edited in rows.
+    /// The key/value rows, when editing in that mode.
     rows: Option<Vec<(String, Part)>>,
-    /// The changes that "Save" makes; `None` before they are asked for.
+    /// The diff that "Save" would apply. `None` until a review is requested.
     changes: Option<Vec<Change>>,
     is_json_no_more: bool,
-    /// The value that somebody else has stored meanwhile, and that version.
+    /// The value and version that someone else stored concurrently.
     conflict: Option<(&'a str, &'a Doc)>,
 }
 
@@ -89,14 +88,14 @@ struct Comparison<'a> {
     reveals: bool,
 }
 
-/// The current version in a history.
+/// Returns the current version from a secret's history.
 pub(super) fn current(history: &Doc) -> Option<&Doc> {
     history["Versions"].list().iter().find(|version| version["VersionStages"].has(CURRENT))
 }
 
 pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::of(visit, "value").await?;
-    // An edit that was refused must not be lost.
+    // Keep the user's input when an edit is rejected.
     if visit.form.has("token") {
         let typed = key_value_editor::typed(&visit.form).into_iter().map(|(key, text)| (key.to_owned(), text));
         let editor = Editor::of(visit, head, visit.form.get("base"), visit.form.get("text"));
@@ -163,7 +162,7 @@ impl<'a> Editor<'a> {
     }
 }
 
-/// The current value as a text; an empty one if the secret has none yet.
+/// Fetches the current value as text. Returns an empty value if the secret has none yet.
 async fn editable(visit: &Visit<'_>) -> Result<Value, ApiError> {
     match Value::of(visit, None).await {
         Ok(value) if value.is_binary => {
@@ -182,11 +181,11 @@ async fn edit(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Editor { rows: key_value_editor::of(&value.text), ..editor })
 }
 
-/// The value in the editor's form. Browsers send each line end as CR LF; only a value that has CR LF keeps it.
+/// Returns the submitted value. Browsers send line endings as CRLF, which is kept only if the stored value uses CRLF.
 fn typed(form: &Fields, keeps_line_ends: bool) -> Result<Part, ApiError> {
     let text = if keeps_line_ends { Part::new(form.get("text").to_owned()) } else { form.lines("text") };
     let text = if form.has("in_rows") { key_value_editor::object(form, &text)? } else { text };
-    // A form can be several times larger than a value. Text that cannot be saved is not compared either.
+    // A form can be several times larger than the value limit. Do not diff text that could not be saved.
     if text.len() > limits::SECRET_VALUE_BYTES {
         let (length, limit) = (text.len(), limits::SECRET_VALUE_BYTES);
         return Err(refused(format!("The value has {length} bytes, and the limit is {limit}. Shorten it.")));
@@ -194,7 +193,7 @@ fn typed(form: &Fields, keeps_line_ends: bool) -> Result<Part, ApiError> {
     Ok(text)
 }
 
-/// Shows the edit in rows or as a text.
+/// Switches the editor between key/value rows and plain text.
 async fn switch_form(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let text = typed(&visit.form, false)?;
     let no_rows = || refused("Only a JSON object with unique keys can be edited as key/value pairs.");
@@ -249,7 +248,7 @@ async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Comparison { visit, head, numbers, changes, reveals: visit.action() != "compare" })
 }
 
-/// Moves AWSCURRENT, if it is still on the version that the page showed.
+/// Moves AWSCURRENT, provided that it is still on the version that the page showed.
 async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::of(visit, "versions").await?;
     if head.secret["RotationEnabled"].is_there() && !visit.form.has("label_only") {

@@ -1,4 +1,4 @@
-//! The list of secrets. All of its search stands in the URL.
+//! The list of secrets. The URL holds the entire search state.
 
 use api::console::SearchSecretsInput;
 use api::secrets::{DeleteSecretInput, RestoreSecretInput, TagInput, TagResourceInput};
@@ -10,9 +10,9 @@ use types::shell::quoted;
 use crate::request::{Visit, ask, input, refused, unknown_action};
 use crate::response_tree::Doc;
 
-/// Secrets that one action takes: those of a page.
+/// Maximum number of secrets in a bulk action, equal to one page.
 const CHOSEN: usize = 50;
-/// Parameters that narrow the list, with their words on chips.
+/// Each filter's query parameter and chip label.
 const FILTERS: [(&str, &str); 5] =
     [("prefix", "folder"), ("tag", "tag"), ("key", "key"), ("state", "state"), ("unread", "days unread")];
 
@@ -24,7 +24,7 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    /// The filters in force: their parameters and words.
+    /// Returns the query parameter and label of each active filter.
     fn chips(&self) -> Vec<(&'static str, &'static str)> {
         FILTERS.into_iter().filter(|(name, _)| self.visit.query.has(name)).collect()
     }

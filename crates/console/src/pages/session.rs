@@ -1,4 +1,4 @@
-//! The visitor's own session: another role, another password, signing out.
+//! The current user's page: switch role, change password and sign out.
 
 use api::login_profiles::ChangePasswordInput;
 use api::sessions::{AssumeRoleInput, GetCallerIdentityInput};
@@ -30,7 +30,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
         "password" if form.get("new") != form.get("again") => Err(refused("The two new passwords differ.")),
         "password" => {
             ask!(visit, ChangePasswordInput { old_password: form.secret("old"), new_password: form.secret("new") })?;
-            // A session that was begun with the old password is over, and leads to the sign-in.
+            // Sessions created with the old password are now invalid, so this redirect leads to the sign-in page.
             Ok(visit.back("saved"))
         }
         _ => Err(unknown_action()),
@@ -43,7 +43,7 @@ async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError> {
         if role.starts_with("arn:") { role } else { format!("arn:aws:iam::{}:role/{role}", visit.visitor.account) };
     let session = match &visit.visitor.principal {
         Principal::Session(session) => session.session.to_string(),
-        // The name of a session has two characters at least.
+        // A role session name needs at least two characters.
         _ => format!("{:_<2}", visit.who()),
     };
     let assumed = ask!(visit, AssumeRoleInput { role_arn: arn, role_session_name: session })?;
@@ -51,7 +51,7 @@ async fn switch_role(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let id = assumed["Credentials"]["AccessKeyId"].to_string();
     let way = SignIn::Role { id, secret: part("SecretAccessKey"), token: part("SessionToken") };
     let cookie = visit.service.sign_in(caller(visit.head, visit.region.clone()), way, visit.settings.times).await?;
-    // The browser loses the cookie of the session before, and could not sign out of it.
+    // Revoke the previous session now. The browser is about to lose its cookie and could not sign out of it later.
     visit.service.sign_out(&caller(visit.head, visit.region.clone())).await?;
     Ok(with_cookie(Redirect::to("/").into_response(), Some(&cookie)))
 }

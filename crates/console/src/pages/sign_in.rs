@@ -1,4 +1,4 @@
-//! Signing in: by a password, an access key or the link of `conclave console`.
+//! The sign-in page. Accepts a password, an access key or a link from `conclave console`.
 
 use askama::Template;
 use axum::body::Body;
@@ -13,7 +13,7 @@ use crate::form::Fields;
 use crate::layout::{shown, status_of};
 use crate::request::{caller, cookie, form, with_cookie};
 
-/// Bytes of the form of somebody who has proved nothing yet.
+/// Maximum form size for an unauthenticated client.
 const FORM_BYTES: usize = 16 << 10;
 
 #[derive(Template)]
@@ -22,8 +22,9 @@ struct Page<'a> {
     query: &'a Fields,
     form: &'a Fields,
     failure: Option<&'a ApiError>,
-    /// True if the link needs no click. One from another site does, and so does one that would replace a session: a
-    /// stranger may want a session of its own in this browser.
+    /// Whether a sign-in link is submitted automatically. A link from another site, or one that would replace a
+    /// session, needs a click, because an attacker could use it to plant their own session in this browser (login
+    /// CSRF).
     is_opened_by_hand: bool,
 }
 
@@ -78,7 +79,7 @@ pub(super) async fn answer(
     })
 }
 
-/// The path to go on to, if it is one of this console.
+/// Returns `next` if it is a local path, or else `/`, to prevent open redirects.
 fn own_path(next: &str) -> &str {
     let is_own = next.starts_with('/')
         && !next.starts_with("//")

@@ -1,4 +1,4 @@
-//! The usage of a month and its cost, as a page or as CSV.
+//! The monthly usage and cost report, as HTML or CSV.
 
 use api::monitoring::GetUsageReportInput;
 use askama::Template;
@@ -11,7 +11,7 @@ use types::{ApiError, Month, csv, limits};
 use crate::request::{Visit, ask};
 use crate::response_tree::Doc;
 
-/// The members of a line, with their headings in CSV.
+/// The fields of a report line and their CSV headers.
 const COLUMNS: [(&str, &str); 6] = [
     ("Region", "region"),
     ("SecretMonths", "secret_months"),
@@ -51,7 +51,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
     visit.show(&Page { visit, report, months })
 }
 
-/// The rows of `conclave usage report --output csv`.
+/// Formats the report like `conclave usage report --output csv`.
 fn as_csv(report: &Doc) -> String {
     let headings =
         ["month", report["GroupBy"].text()].into_iter().chain(COLUMNS.map(|(_, heading)| heading)).chain(["currency"]);

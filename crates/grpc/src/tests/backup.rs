@@ -1,4 +1,4 @@
-//! The method whose answer is a file.
+//! Tests of the `CreateBackup` stream.
 
 use proto::cluster::v1::backups_client::BackupsClient;
 use service::{BackupPieces, Caller};

@@ -1,4 +1,4 @@
-//! The cluster: members, quotas, leadership.
+//! Tests of the cluster RPCs: membership, quotas and leadership.
 
 use service::api::cluster::{
     AddNodeInput, CheckpointInput, DescribeHoldInput, DigestInput, DropAuthorityInput, FinalizeUpgradeInput,
@@ -19,7 +19,7 @@ use super::*;
 const QUOTA: QuotaValue =
     QuotaValue { name: "a-quota", description: "Things.", value: 5, default: 4, lowest: 1, highest: 9 };
 
-/// Answers of the fake to these inputs; `None` to others.
+/// Returns the fake's response to this module's inputs, or `None` for any other.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     let unreached = || "not reached".to_owned();
     Some(if input.is::<StatusInput>() {
@@ -191,7 +191,7 @@ async fn a_node_is_added_with_both_its_addresses() {
     );
 }
 
-/// The bytes of an answer are those that generated code writes.
+/// The response bytes match those of the generated code.
 #[test]
 fn numbers_in_a_list_stand_in_one_piece() {
     let answered = |voters: &[u64]| {

@@ -1,4 +1,4 @@
-//! A service that records the requests of the front, and gives the answers of the test.
+//! A fake service that records the frontend's requests and returns canned responses.
 
 use std::any::Any;
 use std::net::IpAddr;
@@ -22,20 +22,20 @@ use types::{
 
 use super::{INDEX, TOKEN, cluster, kms, replication, resource_policies, rotation, rotators, seal, shredding};
 
-/// A call as it arrived at the service.
+/// A call as the service received it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) credential: String,
     pub(super) region: String,
     pub(super) request_id: String,
     pub(super) patience: Option<Duration>,
-    /// The input, printed.
+    /// The input's `Debug` output.
     pub(super) input: String,
-    /// The values in it.
+    /// The secret values in the input.
     pub(super) values: Vec<Vec<u8>>,
 }
 
-/// Operation and error of a call that came to no use case.
+/// The operation and error of a call that was rejected before reaching a use case.
 type TurnedAwayCall = (Option<&'static str>, ErrorCode);
 
 #[derive(Clone)]
@@ -49,7 +49,7 @@ pub(super) struct Fake {
     pub(super) intake: Intake,
     pub(super) nameless_is_throttled: bool,
     pub(super) knows_nobody: bool,
-    /// Calls that did not come to the service, by their operations and errors.
+    /// Calls that were rejected before reaching the service.
     pub(super) turned_away: Arc<Mutex<Vec<TurnedAwayCall>>>,
 }
 
@@ -118,7 +118,7 @@ impl Fake {
 }
 
 impl Fake {
-    /// The answer to an input.
+    /// Returns the canned response to an input.
     pub(super) fn output(&self, input: &dyn Any) -> Box<dyn Output> {
         let version_stages = vec![StagingLabel::Current];
         let date = Timestamp::from_millis;
@@ -241,7 +241,7 @@ impl UseCases for Fake {
     }
 }
 
-/// The fake's data are as old as they may be.
+/// Returns the requested maximum age, which the fake reports as the age of its data.
 pub(super) fn asked_age(caller: &Caller) -> Option<Duration> {
     match caller.consistency.as_deref()?.parse() {
         Ok(Consistency::Stale { max_age }) => max_age,
@@ -249,7 +249,7 @@ pub(super) fn asked_age(caller: &Caller) -> Option<Duration> {
     }
 }
 
-/// The values in an input.
+/// Returns the secret values in an input.
 pub(super) fn values(input: &dyn Any) -> Vec<Option<&Plaintext>> {
     if let Some(input) = input.downcast_ref::<CreateSecretInput>() {
         vec![input.secret_string.as_ref(), input.secret_binary.as_ref()]

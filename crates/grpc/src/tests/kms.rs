@@ -1,4 +1,4 @@
-//! Keys, over this front.
+//! Tests of the KMS RPCs.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use service::api::kms::{
 
 use super::*;
 
-/// Answers of the fake to these inputs; `None` to others.
+/// Returns the fake's response to this module's inputs, or `None` for any other.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     let key_id = || "arn".to_owned();
     Some(if input.is::<EncryptInput>() {
@@ -49,7 +49,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     })
 }
 
-/// Members that an input does not print.
+/// Formats the fields that an input's `Debug` output omits.
 pub(super) fn hidden(input: &dyn Any) -> String {
     if let Some(EncryptInput { encryption_context, grant_tokens, .. }) = input.downcast_ref() {
         format!(" {encryption_context:?} {grant_tokens:?}")
@@ -90,7 +90,7 @@ async fn what_is_encrypted_arrives_and_comes_back() {
     assert_eq!((decrypted.plaintext.as_slice(), decrypted.applied_index), (&b"hunter2"[..], INDEX));
     assert_eq!(format!("{decrypted:?}"), "DecryptResponse");
 
-    // The service refuses an empty member that is required as an absent one.
+    // An empty required field is passed on as absent, which the service rejects.
     client.encrypt(keys_pb::EncryptRequest::default()).await.unwrap();
     let input = fake.only_call().input;
     assert!(input.contains("key_id: None, plaintext: None") && input.ends_with(" Some({}) None"), "{input}");

@@ -1,4 +1,4 @@
-//! The front over a service that records the requests, and gives the answers of the test.
+//! Tests of the gRPC frontend against a fake service that records requests and returns canned responses.
 
 use std::any::Any;
 use std::io;
@@ -66,7 +66,7 @@ fn connection(client: Option<&str>) -> ConnectionInfo {
     }
 }
 
-/// The front as a router, which takes the bodies of generated clients.
+/// Wraps the frontend in a router, which accepts the body types of generated clients.
 fn routes(fake: Fake) -> Router {
     Router::new().fallback_service(handler_of(fake))
 }
@@ -93,14 +93,14 @@ fn in_region(region: &str) -> Request<pb::DescribeSecretRequest> {
     request
 }
 
-/// The input that a message is read as.
+/// Decodes a message into an input.
 fn decoded<I: RequestInput>(message: &impl Message) -> I {
     let mut input = I::default();
     decode::read(&message.encode_to_vec(), OPERATIONS[I::OPERATION].request, &mut input).unwrap();
     input
 }
 
-/// The message that the operation of an input answers with.
+/// Encodes an output as the response message of the operation for `I`.
 fn encoded<I: RequestInput, M: Message + Default>(output: impl Output + 'static) -> M {
     let answer = Answer { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
     let answered = Answered::new(answer, OPERATIONS[I::OPERATION].response).unwrap();
@@ -123,7 +123,7 @@ async fn the_caller_is_the_one_that_the_certificate_names() {
     assert_eq!(response.metadata().get(REQUEST_ID_METADATA).unwrap(), seen.request_id.as_str());
 }
 
-/// A signature that was read; the service would verify it.
+/// A parsed signature, which the real service would verify.
 struct Signature(AccessKeyId);
 
 impl SignatureCheck for Signature {
@@ -179,7 +179,7 @@ async fn without_a_certificate_nothing_is_asked_of_the_service() {
         assert_eq!(status.code(), Code::Unauthenticated);
     }
     assert_eq!(fake.seen.lock().unwrap().len(), 0);
-    // Each is in the audit trail all the same.
+    // Each call is still audited.
     let turned_away = fake.turned_away.lock().unwrap();
     assert_eq!(turned_away.len(), 6);
     assert_eq!(turned_away[0], (Some("DescribeSecret"), ErrorCode::MissingAuthenticationToken));
@@ -213,7 +213,7 @@ async fn the_message_of_a_certificate_that_is_bound_to_nobody_is_not_read() {
         wire_error(&Status::from_header_map(response.headers()).unwrap()).code
     };
     assert_eq!(send(DESCRIBE, unread()).await, Some(ErrorCode::UnrecognizedClient));
-    // Others are for everybody, and for small messages.
+    // Some methods are open to anyone, but only for small messages.
     let endless = stream::repeat_with(|| Ok::<_, io::Error>(Bytes::from_static(&[0; 1 << 10])));
     let web_identity = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity";
     assert_eq!(send(web_identity, Body::from_stream(endless)).await, Some(ErrorCode::RequestTooLarge));
@@ -263,7 +263,7 @@ async fn a_node_without_room_says_so_and_gets_all_of_it_back() {
     let status = secrets(&fake).describe_secret(describe()).await.unwrap_err();
     assert_eq!(status.code(), Code::Unavailable);
     assert_eq!(wire_error(&status).code, Some(ErrorCode::ServiceUnavailable));
-    // Room for the head of a request, and none for its message.
+    // Leave enough memory for a request's headers, but not for its message.
     all.pop();
     let status = secrets(&fake).describe_secret(describe()).await.unwrap_err();
     assert_eq!(wire_error(&status).code, Some(ErrorCode::ServiceUnavailable));
@@ -277,7 +277,7 @@ async fn a_call_is_made_in_the_region_that_it_names_or_in_the_first_one() {
     let fake = Fake::new();
     secrets(&fake).describe_secret(describe()).await.unwrap();
     assert_eq!(fake.only_call().region, "eu-central-1");
-    // The service says whether a region is served, once it knows the caller.
+    // The service checks whether a region is served, after authenticating the caller.
     secrets(&fake).describe_secret(in_region("ap-south-1")).await.unwrap();
     assert_eq!(fake.only_call().region, "ap-south-1");
 }
@@ -299,7 +299,7 @@ async fn metadata_have_two_names_and_others_of_the_api_are_refused() {
     let answer = secrets(&fake).describe_secret(with(&[("conclave-consistency", "stale; max-age=5")])).await.unwrap();
     assert!(answer.metadata().contains_key(AGE_HEADER));
     fake.only_call();
-    // A proxy may send back what came with an answer, and the metadata of others are none of our business.
+    // Response metadata echoed by a proxy is ignored, and so is unrelated metadata.
     secrets(&fake)
         .describe_secret(with(&[(REQUEST_ID_METADATA, "1"), ("conclave", "2"), ("x-region", "3")]))
         .await
@@ -352,7 +352,7 @@ async fn a_call_passes_on_what_consistency_it_asks_for_and_says_how_old_the_answ
         (&[][..], None),
         (&["linearizable"], None),
         (&["stale; max-age=5"], Some("5000")),
-        // Two are none; the service says so.
+        // Two values are invalid, which the service reports.
         (&["stale; max-age=5", "stale; max-age=6"], None),
     ] {
         let answer = secrets(&fake).describe_secret(asking(asked)).await.unwrap();
@@ -653,7 +653,7 @@ async fn a_message_over_the_bound_is_refused_unread() {
     assert_eq!(fake.seen.lock().unwrap().len(), 0);
 }
 
-/// Sends a body as it is, and answers the status.
+/// Sends a raw body and returns the status.
 async fn raw(path: &str, body: Body) -> Status {
     let request = HttpRequest::post(path).header("content-type", "application/grpc").body(body).unwrap();
     let response = app(&Fake::new()).oneshot(request).await.unwrap();

@@ -1,4 +1,4 @@
-//! Random messages: every method answers in gRPC, with details, and nothing panics.
+//! Property test: for random messages, every method returns a gRPC status with details and nothing panics.
 
 use proptest::prelude::*;
 
@@ -60,7 +60,7 @@ const METHODS: [&str; 53] = [
     "cluster.v1.Backups/CreateBackup",
 ];
 
-/// A field as it may stand in a message, mostly with a length that fits.
+/// Generates an encoded protobuf field, usually with a correct length.
 fn field() -> impl Strategy<Value = Vec<u8>> {
     let payload = prop_oneof![
         prop::collection::vec(any::<u8>(), 0..24),

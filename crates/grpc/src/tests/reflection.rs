@@ -1,4 +1,4 @@
-//! The API as tools learn it.
+//! Tests of server reflection.
 
 use tonic_reflection::pb::v1::ServerReflectionRequest;
 use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;

@@ -1,4 +1,4 @@
-//! Replication, over this front.
+//! Tests of the secret replication RPCs.
 
 use service::api::{
     AssociateCrossAccountReplicaInput, DisassociateCrossAccountReplicaInput, RemoveRegionsFromReplicationInput,
@@ -25,7 +25,7 @@ pub(super) fn statuses() -> Vec<ReplicationStatusDescription> {
     ]
 }
 
-/// Checks that a message shows [`statuses`].
+/// Asserts that a message matches [`statuses`].
 fn must_be_the_statuses(shown: &[pb::ReplicationStatus]) {
     let [first, second] = shown else { panic!("{shown:?}") };
     assert_eq!((first.region.as_str(), first.kms_key_id.as_str()), ("eu-west-1", "alias/aws/secretsmanager"));
@@ -36,7 +36,7 @@ fn must_be_the_statuses(shown: &[pb::ReplicationStatus]) {
     assert_eq!(second.last_accessed_date, None);
 }
 
-/// Answers of the fake to these inputs; `None` to others.
+/// Returns the fake's response to this module's inputs, or `None` for any other.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if input.is::<ReplicateSecretToRegionsInput>() || input.is::<RemoveRegionsFromReplicationInput>() {
         Box::new(ReplicationOutput { arn: arn(), replication_status: statuses() })
@@ -47,7 +47,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     })
 }
 
-/// Returns whether the service refuses every such input.
+/// Returns whether the service always rejects this type of input.
 pub(super) fn is_refused(input: &dyn Any) -> bool {
     input.is::<AssociateCrossAccountReplicaInput>() || input.is::<DisassociateCrossAccountReplicaInput>()
 }

@@ -1,4 +1,4 @@
-//! The operations on policies of secrets, over this front.
+//! Tests of the resource policy RPCs.
 
 use service::api::{
     DeleteResourcePolicyInput, GetResourcePolicyInput, GetResourcePolicyOutput, ListResourcePoliciesInput,
@@ -10,7 +10,7 @@ use super::*;
 
 const POLICY: &str = "{ \"Statement\": [] }";
 
-/// Answers of the fake to these inputs; `None` to others.
+/// Returns the fake's response to this module's inputs, or `None` for any other.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if input.is::<PutResourcePolicyInput>() || input.is::<DeleteResourcePolicyInput>() {
         Box::new(ResourcePolicyOutput { arn: arn(), name: name() })
@@ -29,7 +29,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     })
 }
 
-/// The input that the service was asked with, printed.
+/// Returns the `Debug` output of the input that the service received.
 fn input(fake: &Fake) -> String {
     fake.only_call().input
 }

@@ -1,4 +1,4 @@
-//! Rotation, over this front.
+//! Tests of the RotateSecret and CancelRotateSecret RPCs.
 
 use service::api::{
     CancelRotateSecretInput, DescribeSecretInput, RotateSecretInput, RotationDescription, RotationOutput,
@@ -7,7 +7,7 @@ use service::api::{
 
 use super::*;
 
-/// Answers of the fake to these inputs; `None` to others.
+/// Returns the fake's response to this module's inputs, or `None` for any other.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if let Some(input) = input.downcast_ref::<RotateSecretInput>() {
         let version_id = input.client_request_token.as_deref().and_then(|token| VersionId::parse(token).ok());

@@ -1,4 +1,4 @@
-//! The seal and the keyring, over this front.
+//! Tests of the seal and keyring RPCs.
 
 use proto::cluster::v1 as wire;
 use proto::cluster::v1::change_keyring_request::Change;
@@ -12,7 +12,7 @@ use service::{
 
 use super::*;
 
-/// Answers of the fake to these inputs; `None` to others.
+/// Returns the fake's response to this module's inputs, or `None` for any other.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     Some(if input.is::<SealStatusInput>() {
         let status = SealStatus { providers: vec![shamir()], barrier_term: 4, peer_unseal: true };

@@ -1,11 +1,12 @@
-//! Remains of a destroyed key, over this front.
+//! Tests of the ShredStatus RPC, which reports what remains of a destroyed key.
 
 use service::api::cluster::ShredStatusInput;
 use service::{KeyFate, KeyRemains, ShredStatus};
 
 use super::*;
 
-/// The fake's answer to ShredStatus; `None` to other inputs. A key is destroyed once the members are compacted.
+/// Returns the fake's response to ShredStatus, or `None` for any other input. The key counts as destroyed once the
+/// members have compacted.
 pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
     let input: &ShredStatusInput = input.downcast_ref()?;
     let key = KeyId([1; 16]);

@@ -1,4 +1,4 @@
-//! The method that answers with a stream.
+//! Tests of the `WatchSecrets` stream.
 
 use futures_util::stream::{iter, pending};
 use service::api::{ChangedSecret, GetSecretValueOutput, UnseenSecret, WatchEvent, WatchMessage, WatchSecretsInput};

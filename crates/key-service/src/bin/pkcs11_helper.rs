@@ -1,4 +1,4 @@
-//! The PKCS#11 helper by itself, for the tests; a server is its own helper.
+//! A standalone PKCS#11 helper process for tests. In production, the server binary is its own helper.
 
 use std::process::ExitCode;
 

@@ -1,7 +1,7 @@
-//! Changes of a keyring: terms, providers, the root key, the shares of it.
+//! Keyring changes: adding and retiring terms and providers, rotating the root key, and replacing unseal shares.
 //!
-//! They change the keyring in memory, wholly or not at all; to store it, and to have every node store it, is the
-//! caller's. A wrap is put in only after the provider that made it has given the same root key back.
+//! Each change is atomic and in memory only. The caller must persist the keyring on every node. A wrap is added only
+//! after its provider has unwrapped it to the same root key.
 
 use std::fmt;
 
@@ -12,37 +12,34 @@ use crate::barrier::Barrier;
 use crate::provider::{ProviderError, ProviderFailure, ProviderName, RootKey, RootKeyProvider};
 use crate::random;
 
-/// The reason why a keyring was not changed.
+/// Why a keyring change failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ChangeError {
-    /// A keyring without a provider, which could never be opened.
+    /// A keyring without providers could never be unsealed.
     #[error("a keyring needs a provider")]
     NoProviders,
-    /// The root key is not the one of this keyring.
+    /// The root key does not belong to this keyring.
     #[error("the root key does not open barrier term {0}")]
     Term(u32),
-    /// The keyring holds as many terms or wraps as it may.
+    /// The keyring has reached its limit of terms or wraps.
     #[error("the keyring is full: {0}")]
     Full(&'static str),
-    /// A provider could not wrap the root key, or did not give it back.
+    /// A provider failed to wrap the root key or to unwrap it again.
     #[error("the root key cannot be wrapped")]
     Provider(#[from] ProviderFailure),
-    /// A provider that has a wrap already.
     #[error("the keyring has a wrap of the {0} already")]
     Present(ProviderName),
-    /// A provider that has no wrap.
     #[error("the keyring has no wrap of the {0}")]
     Absent(ProviderName),
-    /// The only provider.
     #[error("the {0} is the last provider, and without one nothing opens the keyring")]
     Last(ProviderName),
-    /// A new root key has to be wrapped by all providers, and some are not at hand.
+    /// Root key rotation needs every provider, and these are unavailable.
     #[error("all providers must wrap the new root key, and some are not at hand: {}", list(.0))]
     NotAtHand(Vec<ProviderName>),
 }
 
 impl ChangeError {
-    /// Returns whether a token lacks the key that it was to wrap with. It may be told to make one.
+    /// Returns whether a PKCS#11 token lacks its wrapping key, which it can be asked to generate.
     pub const fn lacks_key(&self) -> bool {
         matches!(self, Self::Provider(ProviderFailure { source: ProviderError::NoKey { .. }, .. }))
     }
@@ -52,46 +49,42 @@ impl From<UnsealError> for ChangeError {
     fn from(error: UnsealError) -> Self {
         match error {
             UnsealError::Term(number) => Self::Term(number),
-            // Opening terms with a root key asks no provider.
+            // Decrypting terms with the root key involves no provider, so these do not occur.
             UnsealError::NoProvider { .. } | UnsealError::Providers(_) => Self::NoProviders,
         }
     }
 }
 
-/// The result of a check of one wrap.
+/// The result of verifying one provider's wrap.
 #[derive(Debug)]
 pub struct ProviderReport {
-    /// The provider.
     pub name: ProviderName,
-    /// The result: the wrap opens the keyring, or the reason why not.
+    /// `Ok` if the wrap unseals the keyring.
     pub outcome: Result<(), VerifyError>,
 }
 
-/// The reason why a wrap could not be shown to open the keyring.
+/// Why a wrap could not be verified.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
-    /// The provider was not given, so nothing is known.
+    /// The provider was not supplied, so its wrap was not checked.
     #[error("it is not at hand")]
     NotAtHand,
-    /// The provider did not give the root key.
+    /// The provider failed to unwrap the root key.
     #[error(transparent)]
     Provider(ProviderError),
-    /// The provider gave a key that does not open the terms.
+    /// The unwrapped key does not decrypt the terms.
     #[error("it gave a key that does not open barrier term {0}")]
     Term(u32),
 }
 
 impl Keyring {
-    /// Adds a new barrier term, which seals from now on; answers the barrier that holds it.
+    /// Adds a new active barrier key term and returns a barrier that contains it.
     ///
     /// # Correctness
-    /// The keyring must be stored before anything that the new term sealed is written.
-    ///
-    /// # Errors
-    /// [`ChangeError::Term`] and [`ChangeError::Full`].
+    /// The keyring must be durable before anything encrypted under the new term is written.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn add_term(&mut self, root: &RootKey, now: Timestamp) -> Result<Barrier, ChangeError> {
         if self.terms.len() >= MAX_TERMS {
             return Err(ChangeError::Full("barrier terms"));
@@ -104,20 +97,18 @@ impl Keyring {
         Ok(barrier)
     }
 
-    /// Takes the terms before `oldest` out, which needs no root key; how many there were. The newest one stays.
+    /// Removes the terms before `oldest`, always keeping the newest, and returns how many were removed. Does not need
+    /// the root key.
     ///
     /// # Correctness
-    /// Nothing that has to be read may be sealed under them, on any node.
+    /// No data that any node still needs may be encrypted under those terms.
     pub fn retire_terms_before(&mut self, oldest: u32) -> usize {
         let (before, oldest) = (self.terms.len(), oldest.min(self.newest_term()));
         self.terms.retain(|term| term.number >= oldest);
         before - self.terms.len()
     }
 
-    /// Lets `new` unseal the keyring too.
-    ///
-    /// # Errors
-    /// [`ChangeError`]; a provider that has a wrap already is refused.
+    /// Adds `new` as a provider that can unseal the keyring. Fails if it is already present.
     pub fn add_provider(
         &mut self,
         root: &RootKey,
@@ -135,14 +126,11 @@ impl Keyring {
         Ok(())
     }
 
-    /// Takes the wrap of a provider out.
+    /// Removes a provider's wrap. The last provider cannot be removed.
     ///
     /// # Correctness
-    /// Whoever has an old copy of the file and the provider still opens that copy: after a loss of a provider, the root
-    /// key and the barrier term have to be rotated too.
-    ///
-    /// # Errors
-    /// [`ChangeError::Absent`] and [`ChangeError::Last`].
+    /// The provider can still unseal old copies of the file. If it was compromised, the root key and the barrier key
+    /// term must be rotated too.
     pub fn remove_provider(&mut self, name: &ProviderName) -> Result<(), ChangeError> {
         let place = self.place_of(name)?;
         if self.wraps.len() == 1 {
@@ -152,7 +140,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Opens the wraps of the given providers, and says of each wrap whether it opens the keyring.
+    /// Reports for each wrap whether it unseals the keyring with the given providers.
     pub fn verify(&self, providers: &[&dyn RootKeyProvider]) -> Vec<ProviderReport> {
         let outcome = |wrap: &Wrap| {
             let provider = providers.iter().find(|provider| wrap.name.is_of(**provider));
@@ -167,14 +155,14 @@ impl Keyring {
         self.wraps.iter().map(report).collect()
     }
 
-    /// Draws a new root key, has every provider wrap it and give it back, seals the terms under it, and drops the old
-    /// wraps; answers the new root key. The terms stay the same.
+    /// Generates and returns a new root key. Every provider wraps it and verifies the wrap, the terms are re-encrypted
+    /// under it, and the old wraps are dropped. The term keys do not change.
     ///
     /// # Errors
-    /// [`ChangeError`], after which the keyring is as before. Every provider that has a wrap must be at hand.
+    /// [`ChangeError`], which leaves the keyring unchanged. Every provider in the keyring must be available.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the OS random number generator fails.
     pub fn rotate_root(&mut self, root: &RootKey, providers: &[&dyn RootKeyProvider]) -> Result<RootKey, ChangeError> {
         let at_hand = |wrap: &Wrap| providers.iter().copied().find(|provider| wrap.name.is_of(*provider));
         let missing = self.wraps.iter().filter(|wrap| at_hand(wrap).is_none());
@@ -198,11 +186,8 @@ impl Keyring {
         Ok(new)
     }
 
-    /// Prepares the exchange of a provider for another one of which an operator has yet to show that it works, such as
-    /// a new set of shares. Until [`PendingRekey::confirm`] the old one is the valid one.
-    ///
-    /// # Errors
-    /// [`ChangeError`].
+    /// Prepares to replace a provider with one that an operator must first prove to work, such as a new set of unseal
+    /// shares. The old provider stays valid until [`PendingRekey::confirm`].
     pub fn begin_rekey(
         &self,
         root: &RootKey,
@@ -228,29 +213,28 @@ impl Keyring {
     }
 }
 
-/// A new wrap that waits to be confirmed. It holds no key, and may be dropped at any time.
+/// A new wrap that awaits confirmation. It contains no plaintext key and can be dropped at any time.
 pub struct PendingRekey {
     replaces: ProviderName,
     wrap: Wrap,
 }
 
 impl PendingRekey {
-    /// The provider that is replaced on confirmation.
+    /// Returns the provider that confirmation will replace.
     pub const fn replaces(&self) -> &ProviderName {
         &self.replaces
     }
 
-    /// The provider that takes its place.
     pub const fn new_provider(&self) -> &ProviderName {
         &self.wrap.name
     }
 
-    /// Puts the new wrap in the place of the old one, once `shown` (for shares: as they were typed in from paper) has
-    /// opened the keyring through it.
+    /// Replaces the old wrap with the new one, provided that `shown` unseals the keyring through it. For unseal shares,
+    /// `shown` is built from the shares that the operators typed back in.
     ///
     /// # Errors
-    /// [`ChangeError`]: `shown` does not open the new wrap, or the root key has been rotated meanwhile. The keyring is
-    /// as before then.
+    /// [`ChangeError`] if `shown` cannot unwrap the new wrap or the root key was rotated in the meantime. The keyring
+    /// is left unchanged.
     pub fn confirm(&self, keyring: &mut Keyring, shown: &dyn RootKeyProvider) -> Result<(), ChangeError> {
         let place = keyring.place_of(&self.replaces)?;
         if !self.wrap.name.is_of(shown) {

@@ -1,16 +1,16 @@
-//! The bytes of a keyring file.
+//! The keyring file format.
 //!
 //! ```text
 //! "CKEYRING" | version u16 = 3 | cluster id 16
 //! | wraps u8  | (provider kind u8 | id length u16 | id | added u64 | wrap length u16 | wrap)*
 //! | terms u16 | (number u32 | created u64 | length u16 | sealed term)*
-//! | SHA-256 of all before it
+//! | SHA-256 of all preceding bytes
 //! ```
 //!
-//! `created` and `added` are in milliseconds since 1970. 0 stands for a term of version 1 and for a provider of version
-//! 1 or 2, which had no such field. A keyring without any date of a provider is written as version 2, which older
-//! programs read. The wraps stand in the order they were added, the terms in the order of their numbers. The checksum
-//! finds damage; what the file says is authenticated wrap by wrap and term by term.
+//! `created` and `added` are milliseconds since the Unix epoch, or 0 if unknown: version 1 has no `created`, and
+//! versions 1 and 2 have no `added`. A keyring in which no provider has a date is written as version 2, which older
+//! releases can read. Wraps are in the order in which they were added, and terms are sorted by number. The checksum
+//! only detects corruption; each wrap and term is authenticated individually.
 
 use sha2::{Digest, Sha256};
 use types::{ClusterId, Timestamp};
@@ -21,35 +21,32 @@ use crate::provider::{ProviderKind, ProviderName};
 
 const MAGIC: &[u8; 8] = b"CKEYRING";
 const VERSION: u16 = 3;
-/// The last version without the dates of providers.
+/// The last version without the `added` field.
 const WITHOUT_ADDED: u16 = 2;
-/// The oldest version that is read.
+/// The oldest supported version.
 const FIRST_VERSION: u16 = 1;
 pub(super) const CHECKSUM_BYTES: usize = 32;
 const MAX_SEALED_TERM_BYTES: usize = 256;
 
-/// Bytes that are no keyring.
+/// Why bytes are not a valid keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyringFormatError {
-    /// The file is no keyring.
     #[error("it does not begin like a keyring")]
     Magic,
-    /// A format that this build does not know.
     #[error("it has unknown format version {0}")]
     Version(u16),
-    /// The file is damaged.
     #[error("its checksum does not fit")]
     Checksum,
-    /// The checksum fits, but a rule of the format is broken.
+    /// The checksum matches, but the content violates the format.
     #[error("{0}")]
     Rule(&'static str),
 }
 
 impl Keyring {
-    /// The bytes of the file.
+    /// Serializes the keyring.
     ///
     /// # Correctness
-    /// They hold no key in the clear, so a joining node may be sent them.
+    /// The result contains no plaintext key, so it may be sent to a joining node.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.extend_from_slice(MAGIC);
@@ -77,16 +74,13 @@ impl Keyring {
         out
     }
 
-    /// Reads what [`Self::encode`] made.
-    ///
-    /// # Errors
-    /// The rule that the bytes break; bytes after the end are refused too.
+    /// Parses the output of [`Self::encode`]. Trailing bytes are rejected.
     pub fn decode(bytes: &[u8]) -> Result<Self, KeyringFormatError> {
         let mut reader = Reader::new(bytes);
         if reader.array() != Some(MAGIC) {
             return Err(KeyringFormatError::Magic);
         }
-        // The version is looked at before the checksum: another version may have another one.
+        // Check the version first, since another version may use a different checksum.
         let version = reader.u16().ok_or(KeyringFormatError::Checksum)?;
         if !(FIRST_VERSION..=VERSION).contains(&version) {
             return Err(KeyringFormatError::Version(version));

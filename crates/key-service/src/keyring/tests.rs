@@ -34,7 +34,7 @@ fn with_checksum(mut body: Vec<u8>) -> Vec<u8> {
     body
 }
 
-/// The files of the first two versions hold the same terms and wraps; version 1 did not know when a term was made.
+/// The golden files of versions 1 and 2 hold the same terms and wraps. Version 1 lacks the terms' creation times.
 #[test]
 fn the_recorded_files_still_unseal() {
     let dir = tempfile::tempdir().unwrap();
@@ -54,7 +54,7 @@ fn the_recorded_files_still_unseal() {
     second.check("file", &Keyring::decode(second.bytes("file")).unwrap().encode());
 }
 
-/// The date of a provider is part of what its wrap authenticates.
+/// A wrap authenticates the date on which its provider was added.
 #[test]
 fn the_recorded_file_with_the_date_of_a_provider_still_unseals() {
     let dir = tempfile::tempdir().unwrap();
@@ -66,7 +66,7 @@ fn the_recorded_file_with_the_date_of_a_provider_still_unseals() {
     third.check("file", &keyring.encode());
 }
 
-/// A keyring of version 1 is written as one of version 2 and keeps its terms.
+/// A version 1 keyring is rewritten as version 2 and keeps its terms.
 #[test]
 fn an_old_keyring_takes_new_terms() {
     let dir = tempfile::tempdir().unwrap();
@@ -105,7 +105,7 @@ fn a_forged_checksum_does_not_make_a_changed_file_good() {
     for bit in 0..body.len() * 8 {
         let mut changed = body.to_vec();
         changed[bit / 8] ^= 1 << (bit % 8);
-        // The number of terms must fit their bytes, so no count can be lowered either.
+        // The term count must match the file's length, so lowering it fails too.
         let unsealed = Keyring::decode(&with_checksum(changed)).map(|keyring| keyring.unseal(&[&keyfile]).is_ok());
         assert_ne!(unsealed, Ok(true), "bit {bit}");
     }
@@ -123,7 +123,7 @@ fn a_stored_keyring_is_private_and_comes_back() {
     let sealed = barrier.seal(SealedKind::StateRecord, b"key", b"plaintext");
 
     let path = dir.path().join("keyring");
-    // The remains of an interrupted store are no obstacle.
+    // A leftover from an interrupted write does not interfere.
     fs::write(dir.path().join("keyring.tmp"), b"half").unwrap();
     keyring.store(&path).unwrap();
     keyring.store(&path).unwrap();
@@ -186,7 +186,7 @@ fn providers_are_told_by_their_dates_and_shares() {
     assert_eq!(names.each_ref().map(|name| read.provider_added(name)), [Some(NOW), Some(later)]);
     assert_eq!(names.each_ref().map(|name| read.share_numbers(name)), [None, Some((3, 5))]);
     assert!(read.unseal(&[&keyfile]).unwrap().root.expose_secret().ct_eq(root.expose_secret()));
-    // A date is bound to its wrap.
+    // The wrap authenticates its date.
     read.wraps[0].added = Some(later);
     assert!(matches!(read.unseal(&[&keyfile]), Err(UnsealError::Providers(_))));
 }
@@ -235,7 +235,7 @@ fn providers_come_and_go_and_the_last_one_stays() {
     keyring.unseal(&[&one, &two]).unwrap();
 }
 
-/// Wraps for show: what comes back is another key.
+/// A faulty provider that unwraps to a different key.
 struct Forgetful;
 
 impl RootKeyProvider for Forgetful {
@@ -280,7 +280,7 @@ fn each_wrap_is_verified_by_itself() {
     let dir = tempfile::tempdir().unwrap();
     let [one, two, three] = ["one", "two", "three"].map(|name| Keyfile::create(dir.path().join(name)).unwrap());
     let (mut keyring, _) = Keyring::create(golden::CLUSTER, &[&one, &two, &three], NOW).unwrap();
-    // A wrap of another root key, made for this keyring: only the terms tell.
+    // A valid wrap of a different root key, which only decrypting the terms can detect.
     let strange = Wrap::new(golden::CLUSTER, &three, &RootKey::generate(), NOW).unwrap();
     keyring.wraps[2] = strange;
     fs::set_permissions(two.path(), fs::Permissions::from_mode(0o644)).unwrap();
@@ -362,7 +362,7 @@ fn new_shares_are_valid_once_they_have_been_shown() {
     keyring.unseal(&[&given(&new_shares, &[1, 2, 3])]).unwrap();
     assert!(matches!(pending.confirm(&mut keyring, &new), Err(ChangeError::Absent(_))), "it is replaced already");
 
-    // The root key may have been rotated since.
+    // The root key may be rotated before the confirmation.
     let (third, _) = Shamir::deal(2, 2).unwrap();
     let pending = keyring.begin_rekey(&root, &ProviderName::of(&new), &third, NOW).unwrap();
     keyring.rotate_root(&root, &[&keyfile, &new]).unwrap();

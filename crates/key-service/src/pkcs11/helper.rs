@@ -1,4 +1,4 @@
-//! The child: it loads the module's library and carries out requests until its pipe ends.
+//! The PKCS#11 helper process. It loads the vendor library and serves requests until its pipe closes.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -26,19 +26,19 @@ use crate::random;
 
 const IV_BYTES: usize = 12;
 const TAG_BITS: u64 = 128;
-/// Bytes of an encrypted key with its tag.
+/// Size of an encrypted key, including its tag.
 const SEALED_BYTES: usize = KEY_BYTES + 16;
-/// Bytes of the longest IV that a token is known to draw.
+/// The longest IV that any known token generates.
 const MOST_IV_BYTES: usize = 16;
-/// `CKR_AEAD_DECRYPT_FAILED` of PKCS#11 3.0.
+/// `CKR_AEAD_DECRYPT_FAILED` from PKCS#11 3.0.
 const AEAD_DECRYPT_FAILED: std::ffi::c_ulong = 0x42;
-/// Bytes of a PIN that are looked at; tokens take fewer.
+/// Maximum size of a PIN file. Tokens have lower limits on PINs.
 const MAX_PIN_BYTES: usize = 256;
 const KEY_ID_BYTES: usize = 16;
 
-/// Serves one provider over standard input and output; answers when the pipe ends.
+/// Serves one provider over standard input and output, and returns when the pipe closes.
 ///
-/// The process is made undumpable first. The output of the library goes to standard error.
+/// The process is made non-dumpable first. The library's output is redirected to standard error.
 pub fn main() -> ExitCode {
     match serve() {
         Ok(()) => ExitCode::SUCCESS,
@@ -81,7 +81,7 @@ fn answer(token: &mut Option<Token>, request: &Request<'_>) -> Result<Answer, Fa
     }
     let token = token.as_mut().ok_or_else(|| Failure::said("nothing is open"))?;
     match token.perform(request) {
-        // The token was pulled and put back, or has thrown us out.
+        // The token was removed and reinserted, or it closed the session.
         Err(failure) if failure.is_of_session() => {
             token.session = None;
             token.perform(request)
@@ -103,7 +103,6 @@ fn load(module: &Path) -> Result<Pkcs11, Failure> {
     }
 }
 
-/// The open token.
 struct Token {
     library: Pkcs11,
     place: Place,
@@ -136,7 +135,7 @@ impl Token {
     }
 }
 
-/// Encrypts a key; the IV and the ciphertext, which the token has decrypted again.
+/// Encrypts a key, verifies that the token can decrypt it, and returns the IV and ciphertext.
 fn encrypt(
     session: &Session,
     key: ObjectHandle,
@@ -144,7 +143,7 @@ fn encrypt(
     plaintext: &[u8; KEY_BYTES],
 ) -> Result<(Vec<u8>, Vec<u8>), Failure> {
     let (iv, ciphertext) = match encrypt_under(session, key, random::bytes(), aad, plaintext) {
-        // A token that draws each IV itself may refuse every other one than zeros.
+        // A token that generates its own IVs may reject any IV other than zeros.
         Err(failure) if !failure.is_of_session() => {
             encrypt_under(session, key, [0; IV_BYTES], aad, plaintext).map_err(|_| failure)?
         }
@@ -169,8 +168,8 @@ fn encrypt_under(
     parts(&iv, output).ok_or_else(|| Failure::said("the token does not say under which IV it has encrypted"))
 }
 
-/// The IV and the ciphertext with its tag. A token that draws its own IV writes it over the given one, or puts it
-/// behind the ciphertext. An IV of zeros only asked for one.
+/// Extracts the IV and the ciphertext with its tag. A token that generates its own IV either overwrites the given one
+/// or appends it to the ciphertext. An all-zero IV is only a placeholder and is rejected.
 fn parts(iv: &[u8; IV_BYTES], mut output: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
     if !(SEALED_BYTES..=SEALED_BYTES + MOST_IV_BYTES).contains(&output.len()) {
         return None;
@@ -191,7 +190,7 @@ fn decrypt(
     let mechanism = Mechanism::AesGcm(GcmParams::new(&mut iv, aad, TAG_BITS.into())?);
     match session.decrypt(&mechanism, key, ciphertext) {
         Ok(plaintext) => Ok(Zeroizing::new(plaintext)),
-        // The answers of tokens to a tag that does not fit; SoftHSM gives the third.
+        // The errors that tokens return for a tag mismatch. SoftHSM returns `GeneralError`.
         Err(Error::Pkcs11(
             RvError::EncryptedDataInvalid
             | RvError::EncryptedDataLenRange
@@ -203,7 +202,7 @@ fn decrypt(
     }
 }
 
-/// The place of the key.
+/// Where the key is, and how to log in to its token.
 struct Place {
     token: String,
     key: String,
@@ -226,7 +225,7 @@ impl Place {
         Ok((session, key))
     }
 
-    /// Logs in and makes the key.
+    /// Logs in and generates the key.
     fn create(&self, library: &Pkcs11) -> Result<(Session, ObjectHandle), Failure> {
         let (slot, token) = self.slot(library)?;
         let session = library.open_rw_session(slot)?;
@@ -259,7 +258,7 @@ impl Place {
                     }
                 }
                 Ok(_) => {}
-                // Perhaps another program's.
+                // The slot may belong to another application.
                 Err(error) => silent = Some(error),
             }
         }
@@ -270,7 +269,7 @@ impl Place {
     }
 
     fn log_in(&self, token: &TokenInfo, session: &Session) -> Result<(), Failure> {
-        // Every node that has the same wrong PIN uses up a try.
+        // Every node with the same wrong PIN uses up one attempt.
         if token.user_pin_final_try() {
             return Err(Failure::Said(format!(
                 "one more wrong PIN would lock token {}, so none is tried. Log in to it once with the right PIN and a tool \
@@ -325,7 +324,6 @@ fn parse_pin(content: &[u8]) -> Result<Zeroizing<String>, String> {
     }
 }
 
-/// The reason why a request was not carried out.
 enum Failure {
     Refused,
     PinRefused,
@@ -339,7 +337,7 @@ impl Failure {
         Self::Said(why.to_owned())
     }
 
-    /// Returns whether a new session may do better.
+    /// Returns whether a retry in a new session may succeed.
     fn is_of_session(&self) -> bool {
         let Self::Token(Error::Pkcs11(value, _)) = self else { return false };
         matches!(

@@ -1,9 +1,8 @@
-//! The memory of refused PINs: the state of the PIN's file when a token refused it, and nothing of the PIN.
+//! Tracks rejected PINs by the metadata of their files.
 //!
-//! Tokens lock themselves after a few wrong PINs, and a sealed node tries again every few seconds, over restarts too.
-//! So a refused PIN is not tried again before its file is another one or has been touched. The refusal is kept in the
-//! process and in a file for later processes. A digest of a PIN would give the PIN away, so the file names only the
-//! state of the PIN's file.
+//! Tokens lock after a few wrong PINs, and a sealed node retries every few seconds, even across restarts. A rejected
+//! PIN is therefore not retried until its file is replaced or touched. The rejection is kept in memory and in a marker
+//! file for later processes. A digest would reveal the PIN, so the marker holds only the PIN file's metadata.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -15,13 +14,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crate::atomic_file;
 
 const MAGIC: &str = "conclave refused pin v1";
-/// Bytes of a note that are looked at.
+/// Maximum number of bytes read from a marker file.
 const MAX_NOTE_BYTES: u64 = 8 << 10;
 
-/// The refusals that this process knows of.
+/// The PIN rejections known to this process.
 pub(super) static REFUSALS: Refusals = Refusals { known: Mutex::new(BTreeMap::new()) };
 
-/// The state of a file. A new file, new content and a change of its mode make another one.
+/// A PIN file's metadata. It changes when the file is replaced or written, or its mode changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PinState(String);
 
@@ -41,7 +40,7 @@ impl PinState {
     }
 }
 
-/// The token and the file that a PIN belongs to.
+/// Identifies a PIN by its token and file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PinOf {
     pub(super) token: String,
@@ -54,14 +53,13 @@ impl PinOf {
     }
 }
 
-/// The PINs that were refused.
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
     known: Mutex<BTreeMap<PinOf, PinState>>,
 }
 
 impl Refusals {
-    /// Returns whether the token has refused that PIN, as far as this process or the last one has noted.
+    /// Returns whether this process or the marker file has recorded a rejection of the PIN.
     pub(super) fn contain(&self, pin: &PinOf, state: &PinState, note: Option<&Path>) -> bool {
         if self.known().get(pin) == Some(state) {
             return true;
@@ -69,21 +67,21 @@ impl Refusals {
         note.and_then(read).is_some_and(|noted| noted == pin.note(state))
     }
 
-    /// Notes that the token has refused it.
+    /// Records that the token rejected the PIN.
     ///
     /// # Errors
-    /// When the note cannot be written: then only this process knows.
+    /// If the marker file cannot be written. The rejection is then known only to this process.
     pub(super) fn add(&self, pin: PinOf, state: PinState, note: Option<&Path>) -> io::Result<()> {
         let text = pin.note(&state);
         self.known().insert(pin, state);
         note.map_or(Ok(()), |note| atomic_file::replace_durable(note, text.as_bytes()))
     }
 
-    /// Forgets what was noted: a PIN was taken.
+    /// Clears the rejection after a successful login.
     pub(super) fn remove(&self, pin: &PinOf, note: Option<&Path>) {
         self.known().remove(pin);
         if let Some(note) = note.filter(|note| note.exists()) {
-            // The note speaks of a file that is gone, so it may as well stay.
+            // A stale marker is harmless: it describes a version of the PIN file that no longer exists.
             let _kept = fs::remove_file(note);
         }
     }

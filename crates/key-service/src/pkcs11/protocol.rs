@@ -1,4 +1,5 @@
-//! The protocol between server and child: frames of `length u32 | bytes`, a request and an answer in turn.
+//! The protocol between the server and the PKCS#11 helper: alternating requests and responses, framed as
+//! `length u32 | bytes`.
 
 use std::io::{self, Read, Write};
 
@@ -7,27 +8,26 @@ use zeroize::Zeroizing;
 use crate::encoding::{Reader, put_prefixed};
 use crate::memory::KEY_BYTES;
 
-/// Bytes of a frame. It is less than a pipe holds.
+/// Maximum frame size, which is less than a pipe's capacity.
 const MAX_FRAME_BYTES: usize = 16 << 10;
-/// Bytes of a message of the child.
+/// Maximum length of an error message from the helper.
 const MAX_TEXT_BYTES: usize = 1 << 10;
 
-/// A request to the child.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Request<'a> {
-    /// Load the module, log in and find the key, or make it.
+    /// Load the module, log in, and find or create the key.
     Open { module: &'a [u8], token: &'a [u8], key: &'a [u8], pin_file: &'a [u8], create: bool },
-    /// Encrypt a key; the answer is `length u16 | IV | ciphertext`.
+    /// Encrypt a key. The response is `length u16 | IV | ciphertext`.
     Encrypt { aad: &'a [u8], plaintext: &'a [u8; KEY_BYTES] },
-    /// Decrypt a key; the answer is the key.
+    /// Decrypt a key. The response is the key.
     Decrypt { iv: &'a [u8], aad: &'a [u8], ciphertext: &'a [u8] },
-    /// See whether the key works; the answer is empty.
+    /// Check that the key works. The response is empty.
     Check,
 }
 
 impl<'a> Request<'a> {
     /// # Panics
-    /// When a part has 64 KiB; paths, labels and AADs have not.
+    /// If a field is 64 KiB or longer, which paths, labels and AADs never are.
     pub(super) fn encode(&self) -> Zeroizing<Vec<u8>> {
         let mut out = Zeroizing::new(Vec::with_capacity(MAX_FRAME_BYTES));
         match *self {
@@ -70,18 +70,16 @@ impl<'a> Request<'a> {
     }
 }
 
-/// An answer of the child.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Answer {
-    /// The result of the request.
     Done(Zeroizing<Vec<u8>>),
-    /// The token says that the ciphertext is not authentic.
+    /// The ciphertext failed authentication.
     Refused,
-    /// The token says that the PIN is wrong.
+    /// The token rejected the PIN.
     PinRefused,
-    /// The token has no key of that label.
+    /// The token has no key with that label.
     NoKey,
-    /// Anything else.
+    /// Any other error.
     Failed(String),
 }
 
@@ -112,7 +110,7 @@ impl Answer {
             2 => body.is_empty().then_some(Self::PinRefused),
             4 => body.is_empty().then_some(Self::NoKey),
             3 if body.len() <= MAX_TEXT_BYTES => {
-                // The text goes into messages and logs.
+                // Sanitize the text, which appears in error messages and logs.
                 let text = String::from_utf8_lossy(body);
                 Some(Self::Failed(text.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()))
             }
@@ -124,7 +122,7 @@ impl Answer {
 /// Reads a frame.
 ///
 /// # Errors
-/// An IO error, of kind `UnexpectedEof` at the end, or `InvalidData` for a frame over the bound.
+/// `UnexpectedEof` at the end of the input, or `InvalidData` if the frame exceeds the size limit.
 pub(super) fn read_frame(input: &mut impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut length = [0; 4];
     input.read_exact(&mut length)?;
@@ -137,10 +135,10 @@ pub(super) fn read_frame(input: &mut impl Read) -> io::Result<Zeroizing<Vec<u8>>
     Ok(frame)
 }
 
-/// Writes a frame, in one piece.
+/// Writes a frame with a single `write_all`.
 ///
 /// # Errors
-/// An IO error, of kind `InvalidInput` for a frame over the bound.
+/// `InvalidInput` if the frame exceeds the size limit.
 pub(super) fn write_frame(output: &mut impl Write, frame: &[u8]) -> io::Result<()> {
     let length = u32::try_from(frame.len()).ok().filter(|_| frame.len() <= MAX_FRAME_BYTES);
     let length = length.ok_or(io::ErrorKind::InvalidInput)?;

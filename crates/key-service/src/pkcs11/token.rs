@@ -1,4 +1,4 @@
-//! The token that opens a root key, as options and configurations name it.
+//! PKCS#11 token settings, shared by the command-line options and the node configuration.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -9,35 +9,35 @@ use serde::Deserialize;
 
 use crate::{Pkcs11, Pkcs11Config, ProviderError};
 
-/// Seconds that an answer of a token may take.
+/// The allowed range of the token timeout, in seconds.
 const TOKEN_TIMEOUT_S: RangeInclusive<u64> = 1..=600;
-/// Variables in the environment of a token's library.
+/// The maximum number of environment variables passed to the PKCS#11 library.
 const TOKEN_VARIABLES: usize = 64;
-/// This program, also after its file has been replaced by a newer one.
+/// The running executable. This path remains valid after an upgrade replaces the file.
 const OWN_PROGRAM: &str = "/proc/self/exe";
 
-/// The hidden command that a token's library is loaded by.
+/// Hidden subcommand that loads a PKCS#11 library in a child process.
 pub const PKCS11_HELPER: &str = "pkcs11-helper";
 
-/// A token that opens the root key, by way of its maker's PKCS#11 library.
+/// A token that unwraps the root key through its vendor's PKCS#11 library.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Token {
-    /// The library.
+    /// The path of the PKCS#11 library.
     pub module: PathBuf,
-    /// The label of the token.
+    /// The token label.
     pub token: String,
-    /// The label of the key in it.
+    /// The key label.
     pub key: String,
-    /// A file with the PIN of the token's user.
+    /// The file that contains the user PIN.
     pub pin_file: PathBuf,
-    /// The environment of the library, which gets nothing else.
+    /// The library's complete environment. Nothing is inherited.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
-    /// Seconds for one answer of the token.
+    /// The timeout for each token response, in seconds.
     #[serde(default = "token_timeout_s")]
     pub timeout_s: u64,
-    /// The file that notes a refused PIN.
+    /// The marker file that records a rejected PIN.
     #[serde(skip)]
     pub refused_pin_note: Option<PathBuf>,
 }
@@ -51,14 +51,11 @@ pub struct InvalidToken {
 }
 
 impl Token {
-    /// Finds faults that the configuration shows by itself.
-    ///
-    /// # Errors
-    /// The key of the configuration that is wrong.
+    /// Validates the settings without contacting the token. The error names the invalid key.
     pub fn check(&self) -> Result<(), InvalidToken> {
         let require =
             |is_valid: bool, key, expected| if is_valid { Ok(()) } else { Err(InvalidToken { key, expected }) };
-        // The process that loads the library has another working directory.
+        // The helper process that loads the library has a different working directory.
         for (name, path) in [("module", &self.module), ("pin_file", &self.pin_file)] {
             require(path.is_absolute(), name, "an absolute path")?;
         }
@@ -71,10 +68,10 @@ impl Token {
         Ok(())
     }
 
-    /// The provider of the token, whose library this program loads in another process of its own.
+    /// Returns the token's root key provider, which loads the library in a helper process.
     ///
     /// # Errors
-    /// [`ProviderError::Label`].
+    /// Returns [`ProviderError::Label`] if a label is invalid.
     pub fn provider(&self) -> Result<Pkcs11, ProviderError> {
         Pkcs11::new(Pkcs11Config {
             helper: OWN_PROGRAM.into(),
@@ -90,7 +87,7 @@ impl Token {
     }
 }
 
-/// Long enough for a module on the network, and short enough for an operator who waits for a start.
+/// Long enough for a network HSM, and short enough for an operator who is waiting for a node to start.
 pub const fn token_timeout_s() -> u64 {
     30
 }

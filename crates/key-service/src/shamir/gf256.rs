@@ -1,8 +1,8 @@
-//! Shamir's secret sharing, byte by byte over GF(256) with the polynomial of AES.
+//! Shamir's secret sharing, applied bytewise over GF(256) with the AES polynomial.
 //!
-//! "How to share a secret" (Shamir, CACM 1979). No step depends on the value of a secret byte: no table is looked up
-//! and no branch taken. It is written here because it is some sixty lines, and the crates that do it bring arithmetic
-//! of elliptic curves and big integers along.
+//! See "How to share a secret" (Shamir, CACM 1979). The arithmetic is constant-time: no table lookup or branch depends
+//! on a secret byte. It is implemented here because it takes about sixty lines, while the available crates pull in
+//! elliptic-curve and big-integer arithmetic.
 
 use std::convert::Infallible;
 
@@ -10,7 +10,8 @@ use zeroize::Zeroizing;
 
 use crate::memory::{KEY_BYTES, LockedKey};
 
-/// The values at 1, 2, ... `count` of polynomials of degree `threshold - 1` whose values at 0 are the key.
+/// Evaluates random polynomials of degree `threshold - 1` at 1, 2, ..., `count`. Their constant terms are the key
+/// bytes.
 pub(super) fn split(
     key: &LockedKey,
     threshold: u8,
@@ -22,7 +23,7 @@ pub(super) fn split(
     randomness(&mut coefficients);
     let evaluate = move |x: u8| {
         born(|share| {
-            // By Horner, from the highest coefficient to the key.
+            // Horner's method, from the highest coefficient down to the key.
             for coefficient in coefficients.chunks_exact(KEY_BYTES).chain([key.expose_secret().as_slice()]) {
                 for (byte, coefficient) in share.iter_mut().zip(coefficient) {
                     *byte = mul(*byte, x) ^ coefficient;
@@ -33,7 +34,7 @@ pub(super) fn split(
     (1..=count).map(evaluate)
 }
 
-/// The values at 0 of the polynomials through those points, of which no two have one x.
+/// Recovers the key by Lagrange interpolation at 0. The x coordinates must be distinct.
 pub(super) fn combine<'a>(points: impl Iterator<Item = (u8, &'a LockedKey)> + Clone) -> LockedKey {
     born(|key| {
         for (x, share) in points.clone() {
@@ -71,11 +72,11 @@ const fn mul(mut a: u8, mut b: u8) -> u8 {
     product
 }
 
-/// The inverse, which is the power of 254; 0 for 0.
+/// Returns the multiplicative inverse, a^254. Maps 0 to 0.
 const fn invert(a: u8) -> u8 {
     let mut power = a;
     let mut round = 0;
-    // 254 is 0b1111_1110: six times square and multiply, then a square.
+    // 254 is 0b1111_1110: square and multiply six times, then square once more.
     while round < 6 {
         power = mul(mul(power, power), a);
         round += 1;
@@ -104,7 +105,7 @@ mod tests {
         }
     }
 
-    /// By hand: the key byte 0x2a and the coefficient 0x07 give 0x2a ^ 0x07 x.
+    /// With key byte 0x2a and coefficient 0x07, the share at x is 0x2a XOR (0x07 * x).
     #[test]
     fn shares_are_the_values_of_the_polynomial() {
         let key = LockedKey::copy_from(&[0x2a; KEY_BYTES]);
@@ -116,7 +117,7 @@ mod tests {
         assert_eq!(combine(points.into_iter()).expose_secret(), &[0x2a; KEY_BYTES]);
     }
 
-    /// With one share missing, every value of the key is as likely as any other: for each there is one polynomial.
+    /// With one share missing, all keys are equally likely: exactly one polynomial fits each.
     #[test]
     fn one_share_too_few_tells_nothing() {
         let key = LockedKey::copy_from(&[0x99; KEY_BYTES]);

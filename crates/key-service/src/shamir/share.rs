@@ -1,12 +1,13 @@
-//! A share, and how it stands on paper.
+//! Unseal shares and their text encoding.
 //!
-//! `"CKS"` and 80 characters of Crockford's base32 (no I, L, O and U), in groups of five. They stand for 50 bytes:
+//! A share is written as `"CKS"` followed by 80 characters of Crockford's base32 (no I, L, O or U) in groups of five.
+//! They encode 50 bytes:
 //!
 //! ```text
-//! version u8 = 1 | set 8 | threshold u8 | count u8 | index u8 | share 32 | first 6 bytes of SHA-256 of all before
+//! version u8 = 1 | set 8 | threshold u8 | count u8 | index u8 | share 32 | first 6 bytes of SHA-256 of the preceding
 //! ```
 //!
-//! Case, spaces and hyphens do not count, and O is read as 0, I and L as 1.
+//! The parser ignores case, whitespace and hyphens. It reads O as 0, and I and L as 1.
 
 use std::fmt;
 
@@ -16,7 +17,7 @@ use zeroize::Zeroizing;
 use super::{MAX_SHARES, MIN_THRESHOLD};
 use crate::memory::{KEY_BYTES, LockedKey};
 
-/// Bytes of a set's id.
+/// Length of a share set ID.
 pub const SET_BYTES: usize = 8;
 const VERSION: u8 = 1;
 const PREFIX: &[u8; 3] = b"CKS";
@@ -26,16 +27,16 @@ const BODY_BYTES: usize = 1 + SET_BYTES + 3 + KEY_BYTES;
 const CHECKSUM_BYTES: usize = 6;
 const BYTES: usize = BODY_BYTES + CHECKSUM_BYTES;
 const CHARACTERS: usize = BYTES * 8 / 5;
-/// Bytes of a text that is looked at: a share with a separator behind each character, and more.
+/// Input beyond this length is ignored. It is more than enough for a share with a separator after every character.
 const MAX_TEXT_BYTES: usize = 512;
 const PROVIDER_PREFIX: &str = "shamir-";
 
-/// The id of a set of shares that were dealt together.
+/// Identifies a set of shares that were generated together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ShareSet(pub(crate) [u8; SET_BYTES]);
 
 impl ShareSet {
-    /// Reads the set of a Shamir provider from its id.
+    /// Parses the set from the ID of a Shamir provider.
     pub fn of_provider_id(id: &str) -> Option<Self> {
         let mut set = [0; SET_BYTES];
         hex::decode_to_slice(id.strip_prefix(PROVIDER_PREFIX)?, &mut set).ok()?;
@@ -53,33 +54,29 @@ impl fmt::Display for ShareSet {
     }
 }
 
-/// The fault of a text that should be a share.
+/// An error parsing a share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareFormatError {
-    /// Another text.
     #[error("does not begin with CKS, as shares do")]
     Prefix,
-    /// A character that no share has.
+    /// Holds the number of valid characters before the invalid one.
     #[error("has a character that no share has, after {0} right ones")]
     Character(usize),
-    /// Too many or too few characters.
     #[error("has {found} letters and digits after CKS, and a share has {CHARACTERS}")]
     Length {
-        /// Number of characters found; no more than a few hundred are counted.
+        /// Counting stops after a few hundred characters.
         found: usize,
     },
-    /// One or more characters are other ones.
     #[error("is mistyped: its checksum does not fit")]
     Checksum,
-    /// A share of a later format.
     #[error("has unknown format version {0}")]
     Version(u8),
-    /// Right by its checksum, and not of any set.
+    /// The checksum matches, but the threshold, count or index is out of range.
     #[error("has numbers that no share has")]
     Numbers,
 }
 
-/// One share of a key. It prints its index and set only.
+/// One share of a key. `Debug` prints only its index and set.
 pub struct Share {
     pub(super) set: ShareSet,
     pub(super) threshold: u8,
@@ -89,30 +86,28 @@ pub struct Share {
 }
 
 impl Share {
-    /// The set that it was dealt in.
     pub const fn set(&self) -> ShareSet {
         self.set
     }
 
-    /// Number of shares that are needed.
+    /// Returns the number of shares needed to reconstruct the key.
     pub const fn threshold(&self) -> u8 {
         self.threshold
     }
 
-    /// Number of shares in the set.
     pub const fn count(&self) -> u8 {
         self.count
     }
 
-    /// The number of the share in its set, from 1.
+    /// Returns the share's one-based index in its set.
     pub const fn index(&self) -> u8 {
         self.index
     }
 
-    /// The share as it is printed, once, for its keeper.
+    /// Encodes the share as text, to be shown once to its holder.
     pub fn to_text(&self) -> Zeroizing<String> {
         let bytes = self.encode();
-        // Sized beforehand, so that no part of it is left behind in a smaller allocation.
+        // Preallocate, so that no reallocation leaves part of the share in freed memory.
         let mut text = Zeroizing::new(String::with_capacity(PREFIX.len() + CHARACTERS + CHARACTERS / GROUP));
         text.extend(PREFIX.iter().copied().map(char::from));
         for five in bytes.chunks_exact(5) {
@@ -128,10 +123,7 @@ impl Share {
         text
     }
 
-    /// Reads a share as an operator has typed it.
-    ///
-    /// # Errors
-    /// [`ShareFormatError`].
+    /// Parses a share as typed by an operator.
     pub fn parse(text: &str) -> Result<Self, ShareFormatError> {
         let text = text.as_bytes().get(..MAX_TEXT_BYTES).unwrap_or(text.as_bytes());
         let mut typed = text.iter().filter(|byte| !byte.is_ascii_whitespace() && **byte != b'-');
@@ -154,7 +146,7 @@ impl Share {
         Self::decode(&bytes)
     }
 
-    /// A copy of the share, for the provider and the keeper when a set is dealt.
+    /// Copies the share, so that both the provider and the holder get one when a set is generated.
     pub(super) fn duplicate(&self) -> Self {
         Self { secret: LockedKey::copy_from(self.secret.expose_secret()), ..*self }
     }
@@ -204,7 +196,6 @@ fn checksum(body: &[u8]) -> [u8; CHECKSUM_BYTES] {
     *Sha256::digest(body).first_chunk().expect("a hash has 32 bytes")
 }
 
-/// The value of a character.
 fn digit(byte: u8) -> Option<u8> {
     let upper = match byte.to_ascii_uppercase() {
         b'O' => b'0',

@@ -1,4 +1,4 @@
-//! Tokens that behave as hardware does, and SoftHSM does not: a module in C stands before it.
+//! Tests for quirks of hardware tokens that SoftHSM lacks. A C shim in front of SoftHSM simulates them.
 
 use std::process::Command;
 
@@ -6,7 +6,7 @@ use key_service::{Pkcs11, Pkcs11Config, ProviderError, RootKeyProvider};
 
 use super::{SoftHsm, opens, sealed_by};
 
-/// A provider of the same token behind the module, which behaves as the quirk says.
+/// Returns a provider that reaches the token through the shim, with `quirk` enabled.
 fn odd(hsm: &SoftHsm, quirk: &str) -> Pkcs11 {
     let library = hsm.path("module.so");
     if !library.exists() {
@@ -33,7 +33,7 @@ fn tokens_that_draw_their_own_ivs_hold_the_root_key() {
         let (keyring, sealed) = sealed_by(&provider);
         drop(provider);
         opens(&keyring, &odd(&hsm, quirk), &sealed);
-        // The wrap says by itself under which IV it is.
+        // The wrap contains its IV.
         opens(&keyring, &hsm.provider("root"), &sealed);
     }
 }

@@ -1,4 +1,4 @@
-//! Clients whose certificates end soon, as the client port has seen them lately.
+//! Tracks recently seen clients whose certificates expire soon.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -7,11 +7,12 @@ use std::time::{Duration, SystemTime};
 
 use types::limits;
 
-/// Time before the end of a certificate from which its client is told of.
+/// How long before its certificate expires a client is reported.
 const SOON: Duration = Duration::from_hours(30 * 24);
-/// The part of its life that this is at most. Certificates for hours or days are renewed by programs, and before it.
+/// Caps the warning period at a quarter of the certificate's lifetime. Short-lived certificates are renewed
+/// automatically before then.
 const LAST_PART: u32 = 4;
-/// Time after which a client that does not come back is forgotten.
+/// How long a client is remembered after it was last seen.
 const LATELY: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Clone, Copy, Debug)]
@@ -20,12 +21,12 @@ struct Seen {
     last: SystemTime,
 }
 
-/// Clients by the URI in their certificates.
+/// Clients with expiring certificates, keyed by URI.
 #[derive(Debug, Default)]
 pub(crate) struct SeenClients(Mutex<BTreeMap<Arc<str>, Seen>>);
 
 impl SeenClients {
-    /// Takes notice of a client. One that has renewed its certificate is told of no more.
+    /// Records a client connection. A client that has renewed its certificate is removed.
     pub(crate) fn note(&self, uri: &str, valid: &RangeInclusive<SystemTime>, now: SystemTime) {
         let ends = *valid.end();
         let soon = SOON.min(ends.duration_since(*valid.start()).unwrap_or_default() / LAST_PART);
@@ -37,7 +38,7 @@ impl SeenClients {
         }
     }
 
-    /// The clients with the ends of their certificates, in the order of their URIs.
+    /// Returns the clients and their certificates' expiry times, sorted by URI.
     pub(crate) fn ending(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
         let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         clients.retain(|_, seen| seen.ends > now && seen.last + LATELY > now);

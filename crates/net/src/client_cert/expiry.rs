@@ -1,14 +1,15 @@
-//! The end of a client's certificate on the client port.
+//! Enforces client certificate expiry on the client port.
 //!
-//! TLS checks a certificate in the first handshake only. A connection may last longer than the certificate, and so may
-//! the TLS session that a later connection resumes. So a session ends with its certificate ([`Sessions`]), and so does
-//! a connection ([`Stay`]). The client is asked to leave a while before that: it finishes its calls, connects again,
-//! and shows the certificate that it has by then. One that has ended is refused, see `refused`.
+//! TLS checks a certificate only in the first handshake. A connection can outlive the certificate, and so can a TLS
+//! session that later connections resume. Sessions ([`Sessions`]) and connections ([`Stay`]) therefore expire with
+//! their certificate. The client is asked to disconnect shortly before that: it finishes its calls, reconnects and
+//! presents its current certificate, which is rejected if it has expired.
 //!
-//! rustls does not tell its session store which certificate a session belongs to. So each connection has a store of its
-//! own over the common one, and the verifier of the same connection writes the end of the certificate there.
+//! rustls does not tell its session store which certificate a session belongs to. Each connection therefore wraps the
+//! shared store in its own, and the connection's verifier records the certificate's expiry there.
 //!
-//! The peer port does none of this. A cluster whose node certificates have ended goes on as long as its connections do.
+//! None of this applies to the peer port. A cluster whose node certificates have expired keeps running as long as its
+//! connections stay open.
 
 use std::future::{Ready, ready};
 use std::ops::RangeInclusive;
@@ -31,14 +32,14 @@ use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 use crate::client_cert::rejected::Refused;
 use crate::tls::{ClientTrust, HTTP_1_1, OWN_H2, Port, ServerTls};
 
-/// Longest pause between two looks at the clock, which may be set meanwhile.
+/// Maximum sleep between checks of the wall clock, which may be adjusted in the meantime.
 const LOOK_EVERY: Duration = Duration::from_mins(10);
-/// The end of what has no certificate.
+/// The expiry of a connection without a client certificate.
 const NEVER: u64 = u64::MAX;
 
 const ENDED: &str = "The client certificate of this connection has expired. Connect again with a renewed one.";
 
-/// Time in which a certificate is valid; `None` if it cannot be read.
+/// Returns the validity period of a certificate, or `None` if it cannot be parsed.
 pub(crate) fn validity(certificate: &CertificateDer<'_>) -> Option<RangeInclusive<SystemTime>> {
     let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
     let time = |time: ASN1Time| {
@@ -53,8 +54,8 @@ fn end_of(certificate: &CertificateDer<'_>) -> Option<SystemTime> {
     validity(certificate).map(|validity| *validity.end())
 }
 
-/// End of the certificate that stands behind one connection, in seconds since 1970. The verifier of the connection
-/// writes it, or the session that the connection resumes.
+/// The expiry of a connection's client certificate, in seconds since the Unix epoch. Set by the connection's verifier
+/// or from the resumed session.
 #[derive(Debug)]
 pub(crate) struct SessionEnd(AtomicU64);
 
@@ -65,30 +66,30 @@ impl Default for SessionEnd {
 }
 
 impl SessionEnd {
-    /// Takes the end of a certificate that was found good. One whose end cannot be read begins no session.
+    /// Records the expiry of a verified certificate. If it cannot be parsed, no session is stored.
     pub(crate) fn set(&self, certificate: &CertificateDer<'_>) {
         let end = end_of(certificate).and_then(|end| end.duration_since(UNIX_EPOCH).ok());
         self.0.store(end.map_or(0, |end| end.as_secs()), Ordering::Relaxed);
     }
 
-    /// Has the connection begin no session that another one could resume.
+    /// Prevents the connection from storing a resumable session.
     pub(crate) fn begin_no_session(&self) {
         self.0.store(0, Ordering::Relaxed);
     }
 }
 
-/// TLS sessions as one connection sees them: each is kept with the end of its certificate, and is gone `notice` before
-/// that. A client that would resume it then makes a full handshake, in which its certificate is checked.
+/// One connection's view of the TLS session store. Each session is stored with its certificate's expiry and stops being
+/// resumable `notice` before that. The client then performs a full handshake, which verifies its certificate.
 #[derive(Debug)]
 pub(crate) struct Sessions {
-    /// The sessions of all connections.
+    /// The store shared by all connections.
     pub(crate) all: Arc<dyn StoresServerSessions>,
     pub(crate) end: Arc<SessionEnd>,
     pub(crate) notice: Duration,
 }
 
 impl Sessions {
-    /// The session without its end, unless that has come.
+    /// Strips the expiry from a stored session. Returns `None` if the session is no longer resumable.
     fn open(&self, mut kept: Vec<u8>) -> Option<Vec<u8>> {
         let end = kept.split_off(kept.len().checked_sub(size_of::<u64>())?);
         let end = u64::from_be_bytes(end.try_into().ok()?);
@@ -104,7 +105,7 @@ impl StoresServerSessions for Sessions {
     fn put(&self, key: Vec<u8>, mut value: Vec<u8>) -> bool {
         let end = self.end.0.load(Ordering::Relaxed);
         if end == 0 {
-            // It would take the place of a session that can be resumed.
+            // Storing it would evict a resumable session.
             return false;
         }
         value.extend(end.to_be_bytes());
@@ -124,7 +125,7 @@ impl StoresServerSessions for Sessions {
     }
 }
 
-/// Accepts connections, each with sessions of its own end.
+/// A TLS acceptor that tracks session expiry per connection.
 #[derive(Debug)]
 pub(crate) struct Acceptor {
     tls: ServerTls,
@@ -141,7 +142,8 @@ impl Acceptor {
         self.tls.trust()
     }
 
-    /// Accepts a connection. One to a `retired` node cannot carry gRPC, but for clients that would hear the reason.
+    /// Accepts a connection. A `retired` node does not negotiate standard HTTP/2, so only Conclave's own clients, which
+    /// understand the rejection, can use gRPC.
     pub(crate) fn accept(&self, stream: TcpStream, retired: bool) -> Accept<TcpStream> {
         let mut config = self.tls.of_connection(self.notice);
         if let Some(config) = Arc::get_mut(&mut config).filter(|_| retired) {
@@ -151,37 +153,37 @@ impl Acceptor {
     }
 }
 
-/// The time that a connection may last.
+/// How long a connection may stay open.
 #[derive(Clone, Debug)]
 pub(crate) struct Stay {
-    /// End of the client's certificate; `None` for no end.
+    /// Expiry of the client certificate, if any.
     end: Option<SystemTime>,
-    /// Time at which the client is asked to leave.
+    /// When the client is asked to disconnect.
     leave: Option<SystemTime>,
-    /// Refusal of every request, for a certificate that could not be used from the beginning.
+    /// Set if the certificate was already unusable at the handshake. Every request is then rejected.
     refused: Option<Arc<Refused>>,
 }
 
 impl Stay {
-    /// The stay of a connection that has just been made, by a caller who has shown `certificate`.
+    /// Returns the lifetime of a new connection whose client presented `certificate`.
     pub(crate) fn of(port: Port, certificate: Option<&CertificateDer<'_>>, notice: Duration) -> Self {
         let certificate = certificate.filter(|_| port == Port::Client);
         Self::until(certificate.and_then(end_of), notice, SystemTime::now())
     }
 
-    /// A client that connects during the notice has not renewed its certificate. It stays to the end: to send it away
-    /// once more would not help.
+    /// A client that connects within the notice period has not renewed its certificate. Disconnecting it early again
+    /// would not help, so it may stay until expiry.
     fn until(end: Option<SystemTime>, notice: Duration, now: SystemTime) -> Self {
         let early = end.and_then(|end| end.checked_sub(notice)).filter(|leave| *leave > now);
         Self { end, leave: early.or(end), refused: None }
     }
 
-    /// The stay of a client whose certificate cannot be used. It ends with the first answer.
+    /// Returns the lifetime of a connection with an unusable certificate. It closes after the first response.
     pub(crate) const fn refused(refused: Arc<Refused>) -> Self {
         Self { end: None, leave: None, refused: Some(refused) }
     }
 
-    /// Resolves when the client is to be asked to leave.
+    /// Resolves when the client should be asked to disconnect.
     pub(crate) async fn is_over(&self) {
         if let Some(refused) = &self.refused {
             return refused.told.notified().await;
@@ -194,8 +196,8 @@ impl Stay {
         }
     }
 
-    /// Time that requests under way have once the client was asked to leave, by this or by a shutdown with its own
-    /// `drain_timeout`.
+    /// Returns how long in-flight requests may take once draining starts: until the certificate expires if the notice
+    /// period has begun, and at least `drain_timeout`.
     pub(crate) fn drain_timeout(&self, drain_timeout: Duration) -> Duration {
         let now = SystemTime::now();
         let end = self.end.filter(|_| self.leave.is_some_and(|leave| leave <= now));
@@ -203,7 +205,7 @@ impl Stay {
         left.max(drain_timeout)
     }
 
-    /// Serves requests by `inner` until the certificate has ended, and refuses them from then on.
+    /// Wraps `inner` so that requests are rejected once the certificate has expired.
     pub(crate) fn serve<S>(&self, inner: S) -> Staying<S> {
         Staying { stay: self.clone(), inner }
     }
@@ -230,7 +232,7 @@ impl Stay {
     }
 }
 
-/// The requests of a connection that does not outlive its client's certificate.
+/// A service that rejects requests once the connection's client certificate has expired.
 #[derive(Debug)]
 pub(crate) struct Staying<S> {
     stay: Stay,

@@ -1,9 +1,9 @@
-//! Client certificates that the right authority has signed and that are good for nothing: ended ones, and those without
+//! Rejection of client certificates that a trusted CA issued but that are unusable: expired, not yet valid, or without
 //! exactly one URI.
 //!
-//! TLS could refuse them, and most clients would then report a lost connection and no reason. So the handshake succeeds,
-//! every request of the connection is refused in words that name the certificate and its fault, and the connection ends
-//! after the first one. Nothing behind the port sees such a request.
+//! If TLS rejected them, most clients would report only a lost connection. Instead the handshake succeeds, every
+//! request is rejected with a message that names the certificate and the problem, and the connection closes after the
+//! first one. Such requests never reach the handler.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -16,23 +16,22 @@ use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 use crate::client_cert::expiry::validity;
 use crate::identity::{ClientIdentity, IdentityError, uris};
 
-/// Characters of a certificate's name that are told.
+/// Maximum length of a certificate's name in messages.
 const NAME_CHARS: usize = 256;
-/// Names that are remembered as told.
+/// Maximum number of names that the log throttle tracks.
 const NAMES: usize = 64;
-/// Time after which a name is told again.
+/// Minimum interval between log lines for the same name.
 const TELL_AGAIN: Duration = Duration::from_mins(10);
 
-/// The fault of a client certificate.
+/// Why a client certificate is unusable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CertificateFault {
-    /// The certificate is not valid any more.
     #[error("it ended on {}", date(*.0))]
     Ended(SystemTime),
-    /// The certificate is not valid yet, or this machine's clock is slow.
+    /// The certificate is not valid yet, or this machine's clock is behind.
     #[error("it is not valid before {}", date(*.0))]
     NotYetValid(SystemTime),
-    /// The certificate names no client.
+    /// The certificate has no valid client identity.
     #[error("{0}")]
     Name(#[source] IdentityError),
 }
@@ -43,13 +42,10 @@ fn date(time: SystemTime) -> String {
     date.map_or_else(|| seconds.to_string(), |date| date.to_string())
 }
 
-/// The client that a certificate names.
+/// Checks the validity period of `leaf` and returns its client identity.
 ///
 /// # Correctness
-/// Says nothing about who signed `leaf`: verify it first.
-///
-/// # Errors
-/// [`CertificateFault`].
+/// Does not check who signed `leaf`. Verify it first.
 pub(crate) fn client_of(leaf: &CertificateDer<'_>, now: SystemTime) -> Result<ClientIdentity, CertificateFault> {
     match validity(leaf) {
         Some(valid) if *valid.end() < now => Err(CertificateFault::Ended(*valid.end())),
@@ -59,7 +55,7 @@ pub(crate) fn client_of(leaf: &CertificateDer<'_>, now: SystemTime) -> Result<Cl
     }
 }
 
-/// The time nearest to `now` at which a certificate is valid; `None` if it is valid now, or cannot be read.
+/// Returns the time closest to `now` at which a certificate is valid, or `None` if it is valid now or cannot be parsed.
 pub(crate) fn nearest_valid(leaf: &CertificateDer<'_>, now: UnixTime) -> Option<UnixTime> {
     let valid = validity(leaf)?;
     let now = UNIX_EPOCH.checked_add(Duration::from_secs(now.as_secs()))?;
@@ -67,11 +63,11 @@ pub(crate) fn nearest_valid(leaf: &CertificateDer<'_>, now: UnixTime) -> Option<
     if nearest == now { None } else { nearest.duration_since(UNIX_EPOCH).ok().map(UnixTime::since_unix_epoch) }
 }
 
-/// The refusal of all requests of a connection.
+/// The rejection sent for every request on a connection.
 #[derive(Debug)]
 pub(crate) struct Refused {
     pub(crate) text: String,
-    /// Wakes the connection when it has told a request.
+    /// Notified once a request has been rejected, so that the connection can close.
     pub(crate) told: Notify,
 }
 
@@ -82,21 +78,22 @@ impl Refused {
     }
 }
 
-/// The URIs in a certificate, or else its subject.
+/// Returns the URIs in a certificate, or its subject if it has none.
 pub(crate) fn name_of(leaf: &CertificateDer<'_>) -> String {
     let Ok((_, certificate)) = X509Certificate::from_der(leaf) else { return String::new() };
     let uris = uris(&certificate).map(|uris| uris.join(", ")).unwrap_or_default();
     let name = if uris.is_empty() { certificate.subject().to_string() } else { uris };
-    // It goes into an answer and into the log.
+    // Sanitize the name, which appears in a response and in the log.
     name.chars().filter(|c| !c.is_control()).take(NAME_CHARS).collect()
 }
 
-/// Names that the log has told lately. A client that tries again and again gets one line in ten minutes.
+/// Limits log lines to one per name every ten minutes, so that a retrying client cannot flood the log.
 #[derive(Debug, Default)]
 pub struct Lately(Mutex<HashMap<String, Instant>>);
 
 impl Lately {
-    /// Returns whether a name is due to be told, and notes it. Of many names at once some are left out.
+    /// Returns whether `name` should be logged now, and records it if so. New names are suppressed while the table is
+    /// full.
     pub fn is_due(&self, name: &str) -> bool {
         let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         told.retain(|_, at| at.elapsed() < TELL_AGAIN);

@@ -1,4 +1,4 @@
-//! One document over HTTPS, to or from others, with bounds. No redirect is followed.
+//! Outbound HTTPS requests for single documents, with size and time limits. Redirects are not followed.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -28,64 +28,58 @@ use crate::tls::{TlsError, certified_key, client_config, client_config_of};
 
 pub(crate) const HTTPS_PORT: u16 = 443;
 const JSON: &str = "application/json";
-/// Media types of documents: JSON, and that of RFC 7517 for keys, the only one in which Kubernetes gives its own.
+/// The `Accept` header: JSON, plus the JWK Set type (RFC 7517), the only one in which Kubernetes serves its keys.
 const DOCUMENTS: &str = "application/json, application/jwk-set+json";
 
-/// The reason why a document was not fetched. It quotes nothing of the server's answer.
+/// Why an outbound request failed. It never quotes the response.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    /// The address is not `https://host[:port]/path`.
+    /// The URL is not of the form `https://host[:port]/path`.
     #[error("the address is none of HTTPS")]
     Address,
-    /// The credential has characters that no bearer token has.
+    /// The credential contains characters that are invalid in a bearer token.
     #[error("the credential is no bearer token")]
     Credential,
-    /// The authorities cannot be read.
+    /// The CA certificates cannot be loaded.
     #[error(transparent)]
     Authorities(#[from] TlsError),
-    /// The system has no certificate authorities.
     #[error("the system has no certificate authorities")]
     NoAuthorities,
-    /// All its addresses are out of reach.
+    /// The egress rules deny every address of the host.
     #[error("the address may not be reached from here")]
     Forbidden,
-    /// The server took too long.
     #[error("there was no answer in time")]
     Timeout,
-    /// No connection, or none that can be trusted.
+    /// The TCP connection or the TLS handshake failed.
     #[error("the connection failed")]
     Connection(#[source] std::io::Error),
-    /// The answer is not HTTP.
+    /// The response is not valid HTTP.
     #[error("the answer cannot be read")]
     Http(#[source] hyper::Error),
-    /// Another status than 200, or 201 for a message.
+    /// The status does not indicate success. [`fetch`] accepts only 200 and 201.
     #[error("the answer has the status {0}")]
     Status(StatusCode),
-    /// The document is longer than allowed, or was cut off.
     #[error("the answer is too long or broke off")]
     Body,
 }
 
-/// The servers that a document may come from.
+/// Which server certificates to trust.
 #[derive(Clone, Copy, Debug)]
 pub enum Trust<'a> {
-    /// Servers of these authorities, in PEM.
+    /// Certificates issued by these CAs, in PEM.
     Authorities(&'a str),
-    /// Servers of the system's authorities, and those with a certificate of such a thumbprint in their chain.
+    /// Certificates issued by the system's CAs, or whose chain contains one of the thumbprints.
     System {
-        /// SHA-1 digests in hexadecimal digits.
+        /// Hex-encoded SHA-1 digests.
         thumbprints: &'a [Arc<str>],
     },
 }
 
 impl Trust<'_> {
     /// Builds a configuration for [`connect_tls`], with an optional client certificate chain and its key in PEM.
-    ///
-    /// # Errors
-    /// The CAs, the certificate or the key cannot be used.
     pub fn client_config(self, own: Option<(&str, &PrivateKeyPem)>) -> Result<Arc<ClientConfig>, FetchError> {
         let mut tls = tls_of(self)?;
-        // A server that knows ALPN refuses a client that offers HTTP alone.
+        // A server of another protocol that supports ALPN would reject a client that offers only HTTP.
         tls.alpn_protocols.clear();
         if let Some((certificate, key)) = own {
             tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(certified_key(certificate, key)?));
@@ -94,19 +88,18 @@ impl Trust<'_> {
     }
 }
 
-/// A document that a server is asked for.
+/// The parameters of [`fetch`].
 pub struct Asked<'a> {
     /// `https://host[:port]/path`.
     pub address: &'a str,
-    /// The servers that the document may come from.
     pub trust: Trust<'a>,
-    /// Credential of the caller, which goes along as a bearer token (RFC 6750).
+    /// Sent as a bearer token (RFC 6750).
     pub bearer: Option<&'a Plaintext>,
-    /// Message in JSON that the server answers; absent to get what is there.
+    /// A JSON body to POST. If `None`, the request is a GET.
     pub message: Option<&'a Plaintext>,
-    /// Bytes that the document may have.
+    /// Maximum size of the response body, in bytes.
     pub most: usize,
-    /// Time for all of it.
+    /// Timeout for the whole request.
     pub limit: Duration,
 }
 
@@ -136,31 +129,23 @@ impl Asked<'_> {
     }
 }
 
-/// Gets a document. `may_reach` is asked about the host and each address that its name stands for; of these, one that it
-/// allows is connected to, without another look-up.
-///
-/// # Errors
-/// [`FetchError`].
+/// Fetches a document. `may_reach` is called with the host and each resolved address. The connection goes to an allowed
+/// address, without a second DNS lookup.
 pub async fn fetch(asked: &Asked<'_>, may_reach: impl Fn(&str, SocketAddr) -> bool) -> Result<Vec<u8>, FetchError> {
     let tls = for_http(asked.trust)?;
     timeout(asked.limit, get(asked, tls, may_reach)).await.map_err(|_| FetchError::Timeout)?
 }
 
-/// Document that is sent by POST.
+/// The content of a POST request.
 #[derive(Debug)]
 pub struct Posted {
-    /// Media type of the document.
     pub media_type: &'static str,
-    /// More headers. One with a credential is marked as sensitive, so that no log shows it.
+    /// Additional headers. Those with credentials must be marked sensitive to keep them out of logs.
     pub headers: HeaderMap,
-    /// The document.
     pub body: Bytes,
 }
 
-/// Sends a document to `address` within `limit`. Every status of success will do. `may_reach` is as in [`fetch`].
-///
-/// # Errors
-/// [`FetchError`].
+/// Posts a document to `address` within `limit`. Any 2xx status is a success. See [`fetch`] for `may_reach`.
 pub async fn post(
     address: &str,
     trust: Trust<'_>,
@@ -188,10 +173,7 @@ pub async fn post(
     timeout(limit, posted).await.map_err(|_| FetchError::Timeout)?
 }
 
-/// Connects to a server that speaks another protocol over TLS.
-///
-/// # Errors
-/// [`FetchError`].
+/// Opens a TLS connection for a protocol other than HTTP.
 pub async fn connect_tls(host: &str, port: u16, tls: Arc<ClientConfig>) -> Result<TlsStream<TcpStream>, FetchError> {
     let name = ServerName::try_from(host.to_owned()).map_err(|_| FetchError::Address)?;
     connect(host, port, name, tls, |_, _| true).await
@@ -239,7 +221,7 @@ async fn get(
     Ok(body.to_bytes().to_vec())
 }
 
-/// The server that an address names: with its port, by its host, and as its certificate must have it.
+/// Returns the authority, host and TLS server name of an HTTPS URL.
 fn place(address: &Uri) -> Result<(&Authority, String, ServerName<'static>), FetchError> {
     let authority = address.authority().filter(|_| address.scheme() == Some(&Scheme::HTTPS));
     let authority = authority.filter(|authority| !authority.as_str().contains('@')).ok_or(FetchError::Address)?;
@@ -265,7 +247,7 @@ async fn connect(
     TlsConnector::from(tls).connect(name, socket).await.map_err(FetchError::Connection)
 }
 
-/// Connects to one of the addresses of a host that may be reached.
+/// Resolves `host` and connects to one of the addresses that `may_reach` allows.
 pub(crate) async fn reach(
     host: &str,
     port: u16,
@@ -291,7 +273,7 @@ mod tests {
     use crate::pki::CertificateAuthority;
     use crate::tls::client_port_server_config;
 
-    /// A server of `localhost` that answers each path in its own way, and the authority that speaks for it.
+    /// Starts a `localhost` server with a canned response per path. Returns its port and CA certificate.
     async fn server() -> (u16, String) {
         let authority = CertificateAuthority::create("identity", SystemTime::now()).unwrap();
         let own = authority.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();
@@ -310,7 +292,7 @@ mod tests {
                 let head = String::from_utf8(request).unwrap().to_lowercase();
                 let answer = match head.split(' ').nth(1).unwrap() {
                     "/keys?a=b" => "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nkeys",
-                    // As Kubernetes does.
+                    // Kubernetes behaves this way.
                     "/jwks" if !head.contains("application/jwk-set+json") => "HTTP/1.1 406 Not Acceptable\r\n\r\n",
                     "/jwks" => "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\njwks",
                     "/review" => {
@@ -367,7 +349,7 @@ mod tests {
             let refused = fetch(&asked(address, &ca, 9), |_, _| true).await;
             assert!(matches!(refused, Err(FetchError::Address)), "{address}");
         }
-        // The server ends with a client that says nothing.
+        // The server exits when a client sends nothing.
         let stream =
             connect_tls("localhost", port, Trust::Authorities(&ca).client_config(None).unwrap()).await.unwrap();
         assert_eq!(stream.get_ref().1.alpn_protocol(), None);

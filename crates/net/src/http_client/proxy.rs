@@ -1,4 +1,4 @@
-//! HTTP proxies, as the variables `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` configure them.
+//! HTTP proxy support, configured by `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use crate::http_client::buffered::{FetchError, Trust, reach};
 use crate::http_client::streaming::{Origin, Stream};
 
-/// Time to resolve the host of a proxied request. Networks that require a proxy often drop external DNS queries.
+/// Timeout for resolving the host of a proxied request. Networks that require a proxy often drop external DNS queries.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The proxy settings of a process. The default is no proxy.
@@ -70,7 +70,7 @@ impl Proxies {
     }
 
     fn bypasses(&self, uri: &Uri, port: u16) -> bool {
-        // The matcher knows neither `host:port` nor `*.domain`, and applies `*` to names only.
+        // The matcher supports neither `host:port` nor `*.domain`, and applies `*` to host names only.
         let suffix = format!(":{port}");
         let entries = self.bypass.split(',').map(str::trim).map(|entry| {
             let entry = entry.strip_suffix(&suffix).unwrap_or(entry).trim_matches(['[', ']']);
@@ -127,8 +127,8 @@ impl Proxy {
 
 /// Applies the egress check to a target that a proxy will connect to.
 ///
-/// The proxy may choose any address of the host, so all of them must be allowed. A host that only the proxy can
-/// resolve is accepted over TLS, where its certificate rules out the plaintext metadata services of clouds.
+/// The proxy may choose any address of the host, so all of them must be allowed. A host that only the proxy can resolve
+/// is accepted over TLS, where certificate verification rules out cloud metadata services, which are plaintext.
 pub(crate) async fn check_target(
     target: &Origin,
     may_reach: impl Fn(&str, SocketAddr) -> bool,

@@ -1,4 +1,4 @@
-//! One request to a server of others, with an answer that is read piece by piece. No redirect is followed.
+//! Single outbound HTTP requests with a streamed response body. Redirects are not followed.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -26,7 +26,7 @@ use crate::http_client::proxy::{Proxies, check_target};
 
 const HTTP_PORT: u16 = 80;
 
-/// An answer of a server. Its connection lasts as long as this value.
+/// An HTTP response with a streamed body. Dropping it closes the connection.
 pub struct Answered {
     response: Response<Incoming>,
     _connection: AbortOnDropHandle<Result<(), hyper::Error>>,
@@ -39,20 +39,20 @@ impl fmt::Debug for Answered {
 }
 
 impl Answered {
-    /// The status, which may be that of a refusal.
+    /// Returns the status code, which may indicate an error.
     pub fn status(&self) -> StatusCode {
         self.response.status()
     }
 
-    /// The value of a header, if it is a text.
+    /// Returns the value of a header, or `None` if it is absent or not visible ASCII.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.response.headers().get(name)?.to_str().ok()
     }
 
-    /// The next piece of the body; `None` at its end.
+    /// Returns the next chunk of the body, or `None` at its end.
     ///
     /// # Errors
-    /// [`FetchError::Http`] when the body breaks off.
+    /// [`FetchError::Http`] if the body is truncated.
     pub async fn next(&mut self) -> Result<Option<Bytes>, FetchError> {
         while let Some(frame) = self.response.body_mut().frame().await {
             if let Ok(piece) = frame.map_err(FetchError::Http)?.into_data() {
@@ -62,10 +62,10 @@ impl Answered {
         Ok(None)
     }
 
-    /// The whole body, of so many bytes at the most.
+    /// Reads the entire body.
     ///
     /// # Errors
-    /// [`FetchError`] when it is longer, or breaks off.
+    /// [`FetchError`] if the body is longer than `most` bytes or is truncated.
     pub async fn whole(mut self, most: usize) -> Result<Vec<u8>, FetchError> {
         let mut body = Vec::new();
         while let Some(piece) = self.next().await? {
@@ -78,11 +78,11 @@ impl Answered {
     }
 }
 
-/// Sends a request to the server that its URI names, over TLS unless the URI says `http`. `may_reach` is asked about
-/// each address of that server. The caller bounds the time.
+/// Sends a request to the server in its URI, over TLS unless the scheme is `http`. `may_reach` filters the server's
+/// resolved addresses. The caller must apply a timeout.
 ///
 /// # Errors
-/// [`FetchError`] when there is no answer. Every status is one.
+/// [`FetchError`] if there is no response. An error status counts as a response.
 pub async fn ask(
     request: Request<Bytes>,
     trust: Trust<'_>,
@@ -94,7 +94,7 @@ pub async fn ask(
 /// Connection settings for [`ask_via`].
 #[derive(Clone, Copy, Debug)]
 pub struct Route<'a> {
-    /// The CAs of the server.
+    /// The CAs to trust for the server.
     pub trust: Trust<'a>,
     /// The proxies to choose from.
     pub proxies: &'a Proxies,
@@ -163,14 +163,14 @@ fn in_origin_form(request: Request<Bytes>) -> Result<Request<Full<Bytes>>, Fetch
     Ok(Request::from_parts(head, Full::new(body)))
 }
 
-/// A socket, possibly with TLS or a tunnel on top.
+/// A socket, possibly wrapped in TLS or a tunnel.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
-/// The server that a URI names. It is displayed as `host:port`.
+/// The host and port of a URI, displayed as `host:port`.
 pub(crate) struct Origin {
-    /// An IPv6 address has no brackets here.
+    /// IPv6 addresses are stored without brackets.
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) is_tls: bool,

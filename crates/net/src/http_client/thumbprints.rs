@@ -1,7 +1,7 @@
-//! Trust in servers by thumbprints, as AWS IAM has it for identity providers.
+//! Server verification by certificate thumbprint, as AWS IAM does for identity providers.
 //!
-//! A certificate of a known authority needs none. For all others a certificate of the chain must be known by its
-//! thumbprint, the SHA-1 digest that IAM's API defines. The host's name and the dates count in any case.
+//! A certificate from a trusted CA needs no thumbprint. Otherwise one certificate in the chain must match a thumbprint,
+//! the SHA-1 digest that the IAM API defines. The host name and validity period are always checked.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
-/// Verifies servers of known authorities, and those whose chain has a known certificate.
+/// Accepts a server whose certificate is from a trusted CA or whose chain matches a thumbprint.
 #[derive(Debug)]
 pub(crate) struct ByThumbprint {
     pub(crate) authorities: RootCertStore,
-    /// In hexadecimal digits.
+    /// Hex-encoded.
     pub(crate) thumbprints: Vec<Arc<str>>,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
@@ -28,7 +28,7 @@ impl ByThumbprint {
     fn knows(&self, certificate: &CertificateDer<'_>) -> bool {
         let digest = digest(&SHA1_FOR_LEGACY_USE_ONLY, certificate);
         let digits = digest.as_ref().iter().fold(String::new(), |mut digits, byte| {
-            // A text takes all that is written.
+            // Writing to a `String` cannot fail.
             _ = write!(digits, "{byte:02x}");
             digits
         });
@@ -61,7 +61,7 @@ impl ServerCertVerifier for ByThumbprint {
                 return must_be_current(end_entity, now);
             }
             let mut known = RootCertStore::empty();
-            // As an authority it has no dates any more.
+            // Check validity here, because a trust anchor has no validity period.
             let certificates = intermediates.iter().filter(|one| self.knows(one) && must_be_current(one, now).is_ok());
             known.add_parsable_certificates(certificates.map(|one| one.clone().into_owned()));
             if known.is_empty() { Err(unknown) } else { by(&known) }
@@ -92,7 +92,7 @@ impl ServerCertVerifier for ByThumbprint {
     }
 }
 
-/// Checks the dates of a certificate that is known by its thumbprint.
+/// Checks the validity period of a certificate that is trusted by thumbprint.
 fn must_be_current(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
     let now = i64::try_from(now.as_secs()).ok().and_then(|now| ASN1Time::from_timestamp(now).ok());
     let parsed = X509Certificate::from_der(certificate).ok();

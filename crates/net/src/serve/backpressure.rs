@@ -1,8 +1,8 @@
-//! Answers that their clients have not taken yet.
+//! Backpressure for responses that clients have not read yet.
 //!
-//! An answer stays in memory until the kernel has all of it, and a client that does not read could keep it there for as
-//! long as it answers pings. So a port has room for a bounded number of bytes, and a connection whose client does not
-//! take its answer is cut off.
+//! A response stays in memory until the kernel has accepted all of it, so a client that acknowledges pings but does not
+//! read could pin it indefinitely. Each port therefore has a byte budget for unsent responses, and disconnects clients
+//! that do not read in time.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -16,31 +16,30 @@ use hyper::body::{Frame, SizeHint};
 use tasks::{FairPool, Permit, Source};
 use tokio::time::{Instant, sleep_until};
 
-/// Bytes that an answer counts beside its body, for its headers, its stream and its task.
+/// Bytes charged per response in addition to its body, for its headers, stream and task.
 const OVERHEAD_BYTES: usize = 4 << 10;
 
-/// The size of an answer whose body does not tell it, among the answer's extensions.
+/// A response extension that gives the body's size if its size hint does not.
 #[derive(Clone, Copy, Debug)]
 pub struct AnswerBytes(pub usize);
 
-/// Marks an answer that goes on for as long as its client listens, among the answer's extensions. Each of its messages
-/// takes room and has to be taken in time by itself.
+/// A response extension that marks an unbounded stream. Each message is charged and timed separately.
 #[derive(Clone, Copy, Debug)]
 pub struct Endless;
 
-/// Time that each message of an endless answer has beyond that of others, among the answer's extensions.
+/// A response extension that extends the send timeout for each message of an unbounded stream.
 #[derive(Clone, Copy, Debug)]
 pub struct Leisure(pub Duration);
 
-/// There is no room for one more answer. The client does not learn the result of its request.
+/// The budget for unsent responses is exhausted. The client does not learn the outcome of its request.
 #[derive(Debug, thiserror::Error)]
 #[error("too many answers wait for clients that do not read")]
 pub(crate) struct NoRoom;
 
-/// The answers of one connection that wait, in the order in which they came.
+/// The unsent responses of one connection, oldest first.
 #[derive(Debug)]
 pub(crate) struct Unsent {
-    /// The bytes of the port, of which each source address has a share.
+    /// The port's byte budget, shared between source addresses.
     room: FairPool<Source>,
     source: Source,
     waiting: Mutex<Waiting>,
@@ -48,7 +47,7 @@ pub(crate) struct Unsent {
 
 #[derive(Debug, Default)]
 struct Waiting {
-    /// The number of the first in the line.
+    /// Sequence number of the first entry in `since`.
     first: u64,
     since: VecDeque<Option<Instant>>,
 }
@@ -58,7 +57,7 @@ impl Unsent {
         Arc::new(Self { room, source, waiting: Mutex::default() })
     }
 
-    /// Counts an answer until its last byte is given up, or copied into the bounded buffers of its connection.
+    /// Charges a response to the budget until its last byte is dropped or copied into the connection's bounded buffers.
     pub(crate) fn keep(self: &Arc<Self>, answer: Response<Body>) -> Result<Response<Body>, NoRoom> {
         if answer.extensions().get::<Endless>().is_some() {
             let (line, leisure) =
@@ -71,7 +70,7 @@ impl Unsent {
         Ok(answer.map(|body| Body::new(Kept { body, room: Room::OfAnswer(place) })))
     }
 
-    /// Takes room for so many bytes, at the end of the line, as if they came that much later.
+    /// Reserves `bytes` and a slot at the back of the queue. The slot's send timeout is extended by `leisure`.
     fn place(self: &Arc<Self>, bytes: usize, leisure: Duration) -> Result<Arc<Place>, NoRoom> {
         let bytes = self.room.try_acquire(self.source, bytes.saturating_add(OVERHEAD_BYTES)).map_err(|_| NoRoom)?;
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
@@ -81,7 +80,7 @@ impl Unsent {
         Ok(Arc::new(Place { line: self.clone(), number, _bytes: bytes }))
     }
 
-    /// Comes back once an answer has waited for longer than `patience`, and for twice as long at the most.
+    /// Resolves once a response has waited longer than `patience`, and at the latest after twice that time.
     pub(crate) async fn is_stuck(&self, patience: Duration) {
         loop {
             let oldest = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).since.front().copied().flatten();
@@ -107,7 +106,7 @@ impl Unsent {
     }
 }
 
-/// The place of an answer in the line, or of a message, for as long as any part of it is there.
+/// The budget and queue slot of a response or message, held while any part of it is in memory.
 struct Place {
     line: Arc<Unsent>,
     number: u64,
@@ -120,21 +119,21 @@ impl Drop for Place {
     }
 }
 
-/// A body whose bytes keep their places when they have left it.
+/// A body whose chunks keep their reservation after they are yielded.
 struct Kept {
     body: Body,
     room: Room,
 }
 
-/// The room that bytes of a body have.
+/// How a body is charged.
 enum Room {
-    /// One place for all of them.
+    /// One reservation for the whole body.
     OfAnswer(Arc<Place>),
-    /// A place for each message, in this line and with this leisure.
+    /// One reservation per message, in this queue and with this extra send time.
     OfMessages(Arc<Unsent>, Duration),
 }
 
-/// Bytes on their way.
+/// A chunk that holds its reservation until dropped.
 struct KeptBytes {
     bytes: Bytes,
     _place: Arc<Place>,
@@ -278,7 +277,7 @@ mod tests {
             let line = line.clone();
             async move { line.is_stuck(patience).await }
         });
-        // Each answer is taken in time, in any order.
+        // Every response is read in time, in any order.
         for _ in 0..5 {
             let [one, two, three] = [(), (), ()].map(|()| line.keep(answer(1)).unwrap());
             tokio::time::sleep(patience / 2).await;

@@ -1,11 +1,11 @@
-//! Small answers of one HTTP/2 connection, which leave in one write.
+//! Coalesces small responses on an HTTP/2 connection into one write.
 //!
-//! The crate `h2` asks a stream at the start whether it takes several slices at once. If it does, `h2` makes a system
-//! call and a TLS record for each frame of 256 bytes or more. Nearly every answer with a secret is that large.
-//! Otherwise `h2` gathers frames below 1 KiB in its buffer. It asks again before each write, so a larger frame still
-//! leaves in one write with its head.
+//! The `h2` crate checks at startup whether a stream supports vectored writes. If so, it makes a system call and a TLS
+//! record for each frame of 256 bytes or more, which includes nearly every response with a secret. Otherwise it
+//! collects frames below 1 KiB in its buffer. It checks again before each write, so a larger frame is still written
+//! together with its header.
 //!
-//! `h2` does not wipe its buffer. Up to 1 KiB of each answer stays there until later answers overwrite it.
+//! `h2` does not zeroize its buffer. Up to 1 KiB of each response stays there until later responses overwrite it.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -13,14 +13,14 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A stream for HTTP/2 that takes several slices at once only after its first write.
+/// A stream for HTTP/2 that reports support for vectored writes only after its first write.
 pub(crate) struct Together<S> {
     stream: S,
     takes_slices: bool,
 }
 
 impl<S> Together<S> {
-    /// Wraps a stream. Nothing changes for HTTP/1, which has one answer at a time.
+    /// Wraps a stream. HTTP/1 is unaffected, since it sends one response at a time.
     pub(crate) const fn new(stream: S, is_http_2: bool) -> Self {
         Self { stream, takes_slices: !is_http_2 }
     }
@@ -81,10 +81,10 @@ mod tests {
     use super::*;
 
     const ANSWERS: usize = 8;
-    /// A byte that only the bodies of the answers have many times in a row.
+    /// A byte that occurs in long runs only in response bodies.
     const FILL: u8 = b'#';
 
-    /// Counts the writes that have a part of a body.
+    /// Counts the writes that contain body data.
     struct Counted(WriteHalf<DuplexStream>, Arc<AtomicUsize>);
 
     impl AsyncWrite for Counted {
@@ -114,7 +114,7 @@ mod tests {
         }
     }
 
-    /// Number of writes for answers that are all ready at the same time.
+    /// Returns the number of writes needed for responses that are all ready at once.
     async fn writes(answer_bytes: usize, is_http_2: bool) -> usize {
         let (near, far) = tokio::io::duplex(1 << 20);
         let ((read, write), writes) = (tokio::io::split(far), Arc::new(AtomicUsize::new(0)));

@@ -1,6 +1,6 @@
-//! The answers of a port or a front, as one function.
+//! The request handler of a port or API, as a single function.
 //!
-//! Each router and each layer of axum copies its state and allocates several times for a request. Fronts find their
+//! Every axum router and layer clones its state and allocates several times per request. The APIs look up their
 //! operations in the tables of `api`, so they need neither.
 
 use std::convert::Infallible;
@@ -15,20 +15,18 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Map};
 use tower::Service;
 
-/// An answer under way. The box keeps other crates from compiling the code that makes it.
+/// A pending response. Boxing keeps downstream crates from compiling the code that produces it.
 pub type Answering = BoxFuture<'static, Response>;
 
-/// A function that answers requests. Clones share it.
+/// A request handler. Clones share the function.
 #[derive(Clone)]
 pub struct Handler(Arc<dyn Fn(Request) -> Answering + Send + Sync>);
 
 impl Handler {
-    /// A handler that answers by that function.
     pub fn new(answer: impl Fn(Request) -> Answering + Send + Sync + 'static) -> Self {
         Self(Arc::new(answer))
     }
 
-    /// Begins to answer a request.
     pub fn answer(&self, request: Request) -> Answering {
         (self.0)(request)
     }
@@ -36,7 +34,7 @@ impl Handler {
 
 impl From<Router> for Handler {
     fn from(router: Router) -> Self {
-        // A router that has no state yet would build its layers anew for each request.
+        // Without `with_state`, the router would rebuild its layers for every request.
         let router: Router = router.with_state(());
         Self::new(move |request| Box::pin(router.clone().call(request).map(|Ok(answer)| answer)))
     }

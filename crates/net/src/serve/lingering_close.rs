@@ -1,7 +1,7 @@
-//! The end of a connection whose client may still be sending.
+//! Lingering close for connections whose client may still be sending.
 //!
-//! A socket that is closed while bytes wait in it resets the connection. The client of a request that is too large
-//! would then see that, and not the answer. So the bytes that still come are read and thrown away for a while.
+//! Closing a socket with unread data resets the connection. A client that sent an oversized request would see the reset
+//! instead of the response, so remaining input is read and discarded for a limited time.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -14,18 +14,18 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use types::limits;
 
-/// Time for more bytes of a client, or for its end of the connection.
+/// How long to wait for more data or EOF from the client.
 const PATIENCE: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 16 << 10;
 
-/// A stream that comes back when its user drops it.
+/// A stream that is returned to its owner when dropped.
 pub(crate) struct Lent<S> {
     stream: Option<S>,
     owner: Option<oneshot::Sender<S>>,
 }
 
 impl<S> Lent<S> {
-    /// Lends a stream; it comes back through the receiver.
+    /// Wraps `stream`. The receiver yields it once the wrapper is dropped.
     pub(crate) fn new(stream: S) -> (Self, oneshot::Receiver<S>) {
         let (owner, back) = oneshot::channel();
         (Self { stream: Some(stream), owner: Some(owner) }, back)
@@ -34,7 +34,7 @@ impl<S> Lent<S> {
 
 impl<S: Unpin> Lent<S> {
     fn stream(self: Pin<&mut Self>) -> io::Result<Pin<&mut S>> {
-        // The stream is there until it is dropped.
+        // The stream is only taken in `drop`.
         self.get_mut().stream.as_mut().map(Pin::new).ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 }
@@ -42,7 +42,7 @@ impl<S: Unpin> Lent<S> {
 impl<S> Drop for Lent<S> {
     fn drop(&mut self) {
         if let (Some(stream), Some(owner)) = (self.stream.take(), self.owner.take()) {
-            // An owner that does not wait has no use for the stream.
+            // Sending fails only if the owner no longer wants the stream.
             drop(owner.send(stream));
         }
     }
@@ -80,7 +80,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Lent<S> {
     }
 }
 
-/// Waits for the client's end of a connection on which everything was said, and throws away what it still sends.
+/// Shuts down the write half, then discards input until the client closes the connection.
 pub(crate) async fn take_leave(mut socket: TcpStream) {
     let end = async {
         socket.shutdown().await?;
@@ -88,6 +88,6 @@ pub(crate) async fn take_leave(mut socket: TcpStream) {
         while timeout(PATIENCE, socket.read(&mut buffer)).await?? > 0 {}
         io::Result::Ok(())
     };
-    // A client that never ends, or that is gone, has no use for more.
+    // Errors and timeouts are ignored: nothing more is owed to the client.
     let _ended = timeout(limits::BODY_TIMEOUT, end).await;
 }

@@ -1,20 +1,20 @@
-//! The accept loop of both ports.
+//! The accept loop and connection lifecycle of the client and peer ports.
 //!
-//! Every wait has a bound, so that a client which opens connections and says nothing costs at most its slot for a
-//! while:
+//! Every wait has a timeout, so a client that connects and sends nothing only occupies a connection slot for a limited
+//! time:
 //!
-//! * the TLS handshake, on the peer port with the exchange after it: [`ListenerLimits::handshake_timeout`];
-//! * from the handshake to the first request: [`ListenerLimits::header_timeout`], on HTTP/1 and HTTP/2;
-//! * an HTTP/1 connection between two requests, with the headers of the next one: [`ListenerLimits::idle_timeout`];
-//! * an HTTP/2 connection that has brought a request stays open as long as its client answers pings:
+//! * the TLS handshake, plus the authentication exchange on the peer port: [`ListenerLimits::handshake_timeout`];
+//! * from the handshake to the first request, on HTTP/1 and HTTP/2: [`ListenerLimits::header_timeout`];
+//! * between two HTTP/1 requests, including the headers of the second: [`ListenerLimits::idle_timeout`];
+//! * after its first request, an HTTP/2 connection stays open while the client acknowledges pings:
 //!   [`ListenerLimits::keep_alive_interval`] and [`ListenerLimits::keep_alive_timeout`];
-//! * an answer, or a part of a stream, that its client does not take: [`ListenerLimits::send_timeout`];
-//! * after the last answer, a client that goes on sending: see `farewell`;
-//! * on the client port, a connection whose client has shown a certificate: to the end of that, see `expiry`, or of the
-//!   trust in its authority.
+//! * a response or stream message that the client does not read: [`ListenerLimits::send_timeout`];
+//! * a client that keeps sending after the last response: the lingering close timeouts;
+//! * on the client port, a connection with a client certificate closes when the certificate expires or its CA is no
+//!   longer trusted.
 //!
-//! Bodies are bounded by the fronts, in bytes and time. A panic in a handler ends its connection on HTTP/1 and its
-//! stream on HTTP/2, and nothing else.
+//! The APIs limit the size and duration of request bodies. A panic in a handler affects only its HTTP/1 connection or
+//! HTTP/2 stream.
 
 pub(crate) mod backpressure;
 pub(crate) mod coalesce;
@@ -60,83 +60,83 @@ use crate::tls::{ClientTrust, H2, OWN_H2, Port, ServerTls};
 
 pub use plaintext::serve_plaintext;
 
-/// Pause after an accept that failed for want of resources, such as file descriptors.
+/// Delay after `accept` fails for lack of resources, such as file descriptors.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// Pause between two looks whether a connection may go on with what its caller has proven.
+/// How often to check that a peer's proof is still sufficient.
 const PROVEN_LOOK_PAUSE: Duration = Duration::from_secs(1);
-/// Smallest buffer that hyper takes for the headers of an HTTP/1 request.
+/// The smallest buffer that hyper accepts for HTTP/1 request headers.
 const MIN_HEADER_BYTES: usize = 8_192;
 
-/// The facts about its connection that a request carries among its extensions.
+/// Connection metadata, stored in the extensions of each request.
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
-    /// The other end of the socket.
     pub peer_addr: SocketAddr,
-    /// The node that a certificate on the peer port names; always present there, never on the client port.
+    /// The node identity from the certificate. Always present on the peer port, never on the client port.
     pub peer_identity: Option<PeerIdentity>,
-    /// The client that a certificate on the client port names, if it gave one.
+    /// The client identity from the certificate, if one was presented on the client port.
     pub client_identity: Option<ClientIdentity>,
-    /// The verified certificate that named either.
+    /// The verified certificate from which the identity was taken.
     pub leaf: Option<Arc<CertificateDer<'static>>>,
-    /// The TLS that both ends have agreed on.
+    /// The negotiated TLS parameters.
     pub tls: Option<TlsDetails>,
-    /// The end of the connection, for answers that would outlast it.
+    /// Signals that the connection is draining, for long-running responses.
     pub leaving: Leaving,
 }
 
-/// Tells when a connection takes no more requests: the node stops, or the client's certificate ends.
+/// Signals that a connection accepts no more requests, because the node is stopping or the client certificate is
+/// expiring.
 #[derive(Clone, Debug, Default)]
 pub struct Leaving(CancellationToken);
 
 impl Leaving {
-    /// Asks the client to leave.
+    /// Starts draining the connection.
     pub fn ask(&self) {
         self.0.cancel();
     }
 
-    /// Resolves when the client is asked to leave. Answers that have no end of their own must end then.
+    /// Resolves when the connection starts draining. Unbounded streaming responses must finish then.
     pub fn asked(self) -> impl Future<Output = ()> + Send + 'static {
         self.0.cancelled_owned()
     }
 }
 
-/// The bounds of one listener.
+/// Limits and timeouts of a listener.
 #[derive(Clone, Copy, Debug)]
 pub struct ListenerLimits {
-    /// Connections at once; one more is accepted and dropped.
+    /// Maximum number of concurrent connections. Further ones are accepted and closed immediately.
     pub connections: usize,
-    /// The percentage that one source address may use of the connections and unsent bytes that others have left.
+    /// The percentage of the connections and unsent bytes not held by others that one source address may use.
     pub source_share_percent: u8,
-    /// Time for a TLS handshake.
     pub handshake_timeout: Duration,
-    /// Time for the first request of a connection, with its headers.
+    /// Timeout for receiving the headers of a connection's first request.
     pub header_timeout: Duration,
-    /// Time for each further request of an HTTP/1 connection, with its headers.
+    /// Timeout for receiving the headers of each later request on an HTTP/1 connection.
     pub idle_timeout: Duration,
-    /// Bytes of the headers of a request; at least 8 KiB on HTTP/1.
+    /// Maximum size of a request's headers. At least 8 KiB is allowed on HTTP/1.
     pub header_bytes: usize,
-    /// Requests at once on one HTTP/2 connection.
+    /// Maximum number of concurrent requests on an HTTP/2 connection.
     pub streams: u32,
-    /// HTTP/2 streams that a client has reset before they were looked at; above it the connection ends.
+    /// Maximum number of HTTP/2 streams that were reset before being accepted. Exceeding it closes the connection.
     pub pending_resets: usize,
-    /// Bytes that one HTTP/2 stream, or one connection, may send ahead of what its handler has read.
+    /// The HTTP/2 flow-control window, per stream and per connection.
     pub window_bytes: u32,
-    /// Pause between pings on an HTTP/2 connection.
+    /// Interval between HTTP/2 pings.
     pub keep_alive_interval: Duration,
-    /// Time for the answer to a ping.
+    /// Timeout for a ping acknowledgement.
     pub keep_alive_timeout: Duration,
-    /// Bytes of answers that wait for their clients, over all connections. An answer beyond that ends its connection.
+    /// Maximum total size of the responses that clients have not read yet. A response that exceeds it closes its
+    /// connection.
     pub unsent_bytes: usize,
-    /// Time for a client to take an answer; at most twice as long. It is cut off then.
+    /// How long a client has to read a response before it is disconnected. Detection may take up to twice as long.
     pub send_timeout: Duration,
-    /// Time for requests under way after the shutdown began.
+    /// How long in-flight requests may run after shutdown starts.
     pub drain_timeout: Duration,
-    /// Time before the end of its certificate at which a client is asked to connect again.
+    /// How long before its certificate expires a client is asked to reconnect.
     pub certificate_notice: Duration,
 }
 
 impl ListenerLimits {
-    /// The bounds of the client port.
+    /// Returns the limits for the client port.
     pub const fn client() -> Self {
         Self {
             connections: limits::CLIENT_CONNECTIONS,
@@ -158,21 +158,21 @@ impl ListenerLimits {
         }
     }
 
-    /// The bounds of the peer port.
+    /// Returns the limits for the peer port.
     pub const fn peer() -> Self {
         Self {
             connections: limits::PEER_CONNECTIONS,
-            // The forwarded requests of a whole node come over one connection, and when this node was stopped for
-            // a while their timeouts reset all of them at once.
+            // One connection carries all requests that a node forwards. If this node was paused, they all time out and
+            // are reset at once.
             streams: 16 << 10,
             pending_resets: 16 << 10,
             window_bytes: 8 << 20,
             keep_alive_interval: Duration::from_secs(5),
             keep_alive_timeout: Duration::from_secs(5),
-            // Peers are trusted, and a stream of the log lasts as long as the connection.
+            // Peers are trusted, and a log replication stream lasts as long as the connection.
             unsent_bytes: usize::MAX,
             send_timeout: Duration::MAX,
-            // Behind this port nothing is left by then that could still give an answer.
+            // By this point in the shutdown, nothing behind the peer port can respond anyway.
             drain_timeout: Duration::from_millis(500),
             ..Self::client()
         }
@@ -194,33 +194,34 @@ pub struct ListenerStats {
 }
 
 impl ListenerStats {
-    /// Connections that are open now, handshakes included.
+    /// Returns the number of open connections, including those in a handshake.
     pub fn connections(&self) -> usize {
         self.slots.in_use()
     }
 
-    /// Connections that were dropped because the listener or the share of their source was full, since its start.
+    /// Returns how many connections were dropped because the listener was full or their source had used up its share.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }
 
-    /// Connections whose TLS handshake failed or took too long, since the listener's start.
+    /// Returns how many TLS handshakes failed or timed out.
     pub fn failed_handshakes(&self) -> u64 {
         self.failed_handshakes.load(Ordering::Relaxed)
     }
 
-    /// Connections since the listener's start whose client certificate had ended or named no client.
+    /// Returns how many connections had a client certificate that was outside its validity period or had no client
+    /// identity.
     pub fn refused_certificates(&self) -> u64 {
         self.refused_certificates.load(Ordering::Relaxed)
     }
 
-    /// Clients that were seen lately and whose certificates end within 30 days, by their URIs.
+    /// Returns the URI and expiry time of each recently seen client whose certificate expires within 30 days.
     pub fn ending_clients(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
         self.clients.ending(now)
     }
 }
 
-/// A listener that serves. Dropping it leaves the listener running; its shutdown token stops it.
+/// A handle to a running listener. Dropping it does not stop the listener; cancel the shutdown token instead.
 #[derive(Debug)]
 pub struct ServeHandle {
     stats: Arc<ListenerStats>,
@@ -228,24 +229,23 @@ pub struct ServeHandle {
 }
 
 impl ServeHandle {
-    /// The listener's counters.
     pub fn stats(&self) -> &Arc<ListenerStats> {
         &self.stats
     }
 
-    /// Waits until the listener was shut down and its connections have ended or were cut off.
+    /// Waits until the listener has shut down and all its connections are closed.
     ///
     /// # Errors
-    /// [`JoinError`] when the accept loop panicked or the runtime ended.
+    /// [`JoinError`] if the accept loop panicked or the runtime shut down.
     pub async fn stopped(self) -> Result<(), JoinError> {
         self.task.await
     }
 }
 
-/// Serves `app` on `listener` until `shutdown` is cancelled. Must be called inside a tokio runtime.
+/// Serves `app` on `listener` until `shutdown` is cancelled. Must be called inside a Tokio runtime.
 ///
-/// Every request carries a [`ConnectionInfo`] among its extensions. At shutdown the socket is closed at once, open
-/// connections take no new requests, and those that remain after [`ListenerLimits::drain_timeout`] are cut off.
+/// Every request has a [`ConnectionInfo`] extension. On shutdown, the listening socket closes immediately, open
+/// connections accept no new requests, and any that remain after [`ListenerLimits::drain_timeout`] are aborted.
 pub fn serve(
     listener: TcpListener,
     tls: Arc<ServerTls>,
@@ -256,9 +256,11 @@ pub fn serve(
     listen(listener, &tls, app.into(), None, limits, shutdown, CancellationToken::new())
 }
 
-/// The same for a node that may lose its place in the cluster. Once `retired` is cancelled, each client is asked to
-/// leave, and clients of gRPC cannot connect again: whatever way they choose among nodes, they leave this one out.
-/// Clients of HTTP/1.1, and those that offer [`OWN_H2`], still get answers.
+/// Like [`serve`], for a node that may be removed from the cluster.
+///
+/// Once `retired` is cancelled, all connections are drained and standard gRPC clients cannot reconnect, so they skip
+/// this node whatever their load-balancing policy. HTTP/1.1 clients and clients that offer [`OWN_H2`] still get
+/// responses.
 pub fn serve_until_retired(
     listener: TcpListener,
     tls: &ServerTls,
@@ -270,8 +272,8 @@ pub fn serve_until_retired(
     listen(listener, tls, app.into(), None, limits, shutdown, retired)
 }
 
-/// The same for the peer port: each connection begins with `exchange`, and every request carries what its caller has
-/// [`Proven`] among its extensions too.
+/// Like [`serve`], for the peer port. Each connection first runs `exchange`, and every request also has the resulting
+/// [`Proven`] extension.
 pub fn serve_peers(
     listener: TcpListener,
     tls: Arc<ServerTls>,
@@ -324,31 +326,31 @@ struct Listener {
     exchange: Option<Arc<dyn ServingExchange>>,
     http: auto::Builder<TokioExecutor>,
     limits: ListenerLimits,
-    /// The pool of [`ListenerLimits::unsent_bytes`].
+    /// Enforces [`ListenerLimits::unsent_bytes`].
     room: FairPool<Source>,
     stats: Arc<ListenerStats>,
-    /// Client certificates whose fault the log has told.
+    /// Throttles warnings about unusable client certificates.
     told: Lately,
     shutdown: CancellationToken,
     retired: CancellationToken,
 }
 
-/// A connection after its handshake.
+/// A connection that has completed its handshake.
 struct Greeted {
     stream: TlsStream<TcpStream>,
     info: ConnectionInfo,
     proven: Option<Proven>,
-    /// Absent if the client may send requests.
+    /// Set if all requests must be rejected.
     refused: Option<Arc<Refused>>,
-    /// The client's certificate and those behind it.
+    /// The client's certificate chain, leaf first.
     chain: Vec<CertificateDer<'static>>,
 }
 
-/// The way in which the node ends a connection.
+/// How the node closes a connection.
 enum End {
-    /// The client is asked to leave, and its requests are answered first.
+    /// Gracefully, after in-flight requests complete.
     Leave,
-    /// The connection is closed at once.
+    /// Immediately.
     CutOff,
 }
 
@@ -473,7 +475,7 @@ impl Listener {
         Ok(Greeted { stream, info, proven, refused, chain })
     }
 
-    /// Makes the refusal for the holder of a client certificate that cannot be used, and tells operators of it.
+    /// Builds the rejection for an unusable client certificate, and counts and logs it.
     fn refuse(&self, leaf: &CertificateDer<'_>, fault: CertificateFault, peer_addr: SocketAddr) -> Arc<Refused> {
         self.stats.refused_certificates.fetch_add(1, Ordering::Relaxed);
         let name = name_of(leaf);
@@ -483,7 +485,7 @@ impl Listener {
         Arc::new(Refused::new(&name, fault))
     }
 
-    /// Resolves when the connection may not go on with what its caller has proven.
+    /// Resolves when the peer's proof is no longer sufficient for the connection.
     async fn outlived(&self, proven: Option<Proven>) {
         let began = Instant::now();
         let (Some(exchange), Some(proven)) = (&self.exchange, proven) else { return std::future::pending().await };
@@ -492,7 +494,7 @@ impl Listener {
         }
     }
 
-    /// Resolves when the node is retired, for a connection that began before.
+    /// Resolves when the node is retired, unless it already was when the connection was accepted.
     async fn retires(&self, retired: bool) {
         if retired {
             std::future::pending::<()>().await;
@@ -544,7 +546,7 @@ impl Listener {
                 () = unsent.is_stuck(self.limits.send_timeout) => End::CutOff,
             }
         };
-        // The set polls these waits only when one of them wakes it, and not for each request.
+        // `FuturesUnordered` polls these futures only when one of them is woken, not on every request.
         let mut end = FuturesUnordered::from_iter([end]);
 
         let is_http_2 = matches!(stream.get_ref().1.alpn_protocol(), Some(H2 | OWN_H2));
@@ -565,7 +567,7 @@ impl Listener {
                 Err(End::Leave) => {
                     leaving.ask();
                     connection.as_mut().graceful_shutdown();
-                    // A client that stopped in the middle of the HTTP/2 preface would never end by itself.
+                    // Without the timeout, a client that stalls in the HTTP/2 preface would keep the connection open.
                     timeout(stay.drain_timeout(self.limits.drain_timeout), connection).await
                 }
             }
@@ -600,8 +602,8 @@ enum HandshakeError {
     Exchange(#[source] ExchangeError),
 }
 
-/// Header names are case-insensitive, but some AWS clients have their own HTTP parser that knows only AWS's spelling.
-/// MongoDB's libmongocrypt, for example, requires `Content-Length`.
+/// Header names are case-insensitive, but some AWS clients have their own HTTP parser that accepts only AWS's
+/// capitalization. MongoDB's libmongocrypt, for example, requires `Content-Length`.
 fn https(limits: &ListenerLimits) -> auto::Builder<TokioExecutor> {
     let mut http = http(limits);
     http.http1().title_case_headers(true);

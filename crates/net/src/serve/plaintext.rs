@@ -18,8 +18,8 @@ use crate::serve::handler::Handler;
 
 /// Serves `app` without TLS until the future is dropped.
 ///
-/// Every request carries a [`ConnectionInfo`] among its extensions. The limits on connections, headers and idle time
-/// apply; those on unsent responses do not.
+/// Every request has a [`ConnectionInfo`] extension. The limits on connections, headers and idle time apply; those on
+/// unsent responses do not.
 pub async fn serve_plaintext(listener: TcpListener, app: Handler, limits: ListenerLimits) {
     let slots = limits.pool(limits.connections);
     loop {

@@ -1,21 +1,22 @@
-//! The answer to a client that speaks HTTP without TLS.
+//! Rejects plaintext HTTP requests on a TLS port with a helpful response.
 
 use std::io;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Bytes of the request that are read.
+/// How much of the request is read before responding.
 const READ_BYTES: usize = 4 << 10;
 const TEXT: &str = "This port speaks TLS: use https://\n";
 
-/// Refuses a client whose first byte begins a request, and not a TLS connection. Returns whether it did.
+/// Responds with 400 if the client's first byte starts an HTTP request rather than a TLS handshake. Returns whether it
+/// did.
 pub(crate) async fn refuse(stream: &mut TcpStream) -> io::Result<bool> {
     let mut first = [0];
     if stream.peek(&mut first).await? == 0 || !first[0].is_ascii_uppercase() {
         return Ok(false);
     }
-    // With an unread request the connection would be reset, and the answer lost.
+    // Closing with an unread request would reset the connection and lose the response.
     let _length = stream.read(&mut [0; READ_BYTES]).await?;
     let length = TEXT.len();
     let head = format!("HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: {length}");
@@ -30,7 +31,7 @@ mod tests {
 
     use super::*;
 
-    /// The answer to a client that begins so; `None` if it is let through.
+    /// Returns the response to a client that sends `begins`, or `None` if it is let through.
     async fn answer(begins: &[u8]) -> Option<String> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

@@ -1,23 +1,23 @@
-//! The actions of a statement.
+//! Matching of a statement's `Action` and `NotAction` elements.
 
 use crate::document::{Actions, Version};
 use crate::pattern::ActionPattern;
 use crate::template::{Template, Token, Wildcards, fits_literally, looks_per_byte};
 
-/// `Action` or `NotAction`, compiled.
+/// A compiled `Action` or `NotAction` element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ActionSet {
     is_not: bool,
     patterns: Box<[CompiledAction]>,
-    /// The number of further looks at each byte of an action's name.
+    /// The worst-case number of extra comparisons per byte of an action name.
     looks_per_byte: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct CompiledAction {
-    /// In small letters; `None` for every service.
+    /// Lowercase. `None` matches every service.
     service: Option<Box<str>>,
-    /// In small letters.
+    /// Lowercase.
     name: Name,
 }
 
@@ -29,17 +29,17 @@ enum Name {
     Pattern(Box<[Token]>),
 }
 
-/// Two words: an action that lacks one of its bits here is none of the statement's. One that has both may be.
+/// Bloom filters over services and action names. An action can match the statement only if its bit is set in both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ActionHint {
     services: u64,
     names: u64,
 }
 
-/// The longest name of an action, with its service, in bytes; IAM's own bound.
+/// The maximum length of an action in bytes, including the service prefix. This is IAM's limit.
 const ACTION_BYTES: usize = 128;
 
-/// The action of a request, in small letters.
+/// A request's action, lowercased.
 #[derive(Debug)]
 pub(crate) struct RequestAction {
     text: [u8; ACTION_BYTES],
@@ -49,7 +49,7 @@ pub(crate) struct RequestAction {
 }
 
 impl RequestAction {
-    /// Reads `service:Name`; `None` for what is no name of an action.
+    /// Parses `service:Name`. Returns `None` if `text` is not a valid action.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (service, name) = text.split_once(':')?;
         let is_service = !service.is_empty() && service.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
@@ -70,7 +70,7 @@ impl RequestAction {
         Some(action)
     }
 
-    /// Returns whether this is the action of that name, which is in lower case.
+    /// Returns whether this is the action `service:name`. Both arguments must be lowercase.
     pub(crate) fn is(&self, service: &str, name: &str) -> bool {
         self.service() == service.as_bytes() && self.name() == name.as_bytes()
     }
@@ -103,7 +103,7 @@ impl ActionSet {
         Self { is_not, patterns, looks_per_byte }
     }
 
-    /// The steps that holding an action against the patterns takes at worst, but for comparisons of whole names.
+    /// Returns the worst-case number of steps to match `action` against the patterns, excluding whole-name comparisons.
     pub(crate) const fn steps(&self, action: &RequestAction) -> u64 {
         self.looks_per_byte.saturating_mul((action.bytes - action.service_bytes) as u64)
     }
@@ -136,7 +136,7 @@ impl ActionHint {
     }
 }
 
-/// One bit of 64, drawn from a text.
+/// Hashes `text` to one of 64 bits.
 fn bit(text: &[u8]) -> u64 {
     let hash = text
         .iter()
@@ -170,7 +170,7 @@ impl Name {
     }
 
     fn pattern(name: &str) -> Self {
-        // The older version of the language has no variables, as actions have none, so nothing can be wrong.
+        // Actions have no variables, and neither does the 2008 policy language, so parsing cannot fail.
         match Template::parse(name, Version::V2008, Wildcards::Match) {
             Ok(template) => Self::Pattern(template.tokens().into()),
             Err(_) => Self::Exactly(name.into()),

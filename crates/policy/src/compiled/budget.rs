@@ -1,8 +1,8 @@
-//! The budget of one decision, in steps.
+//! The step budget of an authorization decision.
 //!
-//! An attacker may choose both a pattern and the text that it is compared with, and stars can make the comparison take
-//! as many steps as the product of their lengths. When the steps run out, every open question is in doubt, like an
-//! ambiguous key: no Allow applies, and every Deny does. No real policy comes near the bound.
+//! An attacker may control both a pattern and the input it is matched against, and wildcards can make matching cost the
+//! product of their lengths. Once the budget is exhausted, every remaining match is indeterminate and fails closed, as
+//! for an ambiguous key: no Allow applies, and every Deny does. Realistic policies stay far below the limit.
 
 use std::cell::Cell;
 
@@ -10,7 +10,7 @@ use types::{Steps, limits};
 
 use crate::template::COMPARED_AT_ONCE;
 
-/// The steps that a decision has left.
+/// Tracks the steps that a decision has left.
 #[derive(Debug)]
 pub(crate) struct Effort {
     given: u64,
@@ -25,7 +25,7 @@ impl Default for Effort {
 }
 
 impl Effort {
-    /// The effort of one decision, which is no more than the request has left.
+    /// Creates the budget for one decision, capped at what the request has left.
     pub(crate) fn within(request: &Steps) -> Self {
         Self::of(limits::DECISION_STEPS.min(request.left()))
     }
@@ -34,23 +34,22 @@ impl Effort {
         Self { given: steps, left: Cell::new(steps), has_sufficed: Cell::new(true) }
     }
 
-    /// The steps that were taken.
     pub(crate) const fn taken(&self) -> u64 {
         self.given - self.left.get()
     }
 
-    /// Returns whether the steps have been enough so far. If not, something was in doubt.
+    /// Returns whether the budget has sufficed so far. If not, some match was indeterminate.
     pub(crate) const fn has_sufficed(&self) -> bool {
         self.has_sufficed.get()
     }
 
-    /// Takes the steps of holding some texts against patterns. Where too few are left, none are afterwards.
+    /// Charges the cost of matching `texts`. If it exceeds the remaining budget, drains the budget and returns `false`.
     pub(crate) fn suffices<'t>(&self, cost: Cost, texts: impl IntoIterator<Item = &'t str>) -> bool {
         let of_one = |text: &str| cost.per_text.saturating_add(cost.per_byte.saturating_mul(text.len() as u64));
         self.has(texts.into_iter().map(of_one).fold(0, u64::saturating_add))
     }
 
-    /// Takes steps. Where too few are left, none are afterwards.
+    /// Charges `steps`. If that exceeds the remaining budget, drains the budget and returns `false`.
     pub(crate) fn has(&self, steps: u64) -> bool {
         let left = self.left.get().checked_sub(steps);
         self.left.set(left.unwrap_or_default());
@@ -61,7 +60,7 @@ impl Effort {
     }
 }
 
-/// The steps that holding a text against some patterns takes at worst.
+/// The worst-case cost, in steps, of matching an input against a set of patterns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Cost {
     per_text: u64,
@@ -69,7 +68,7 @@ pub(crate) struct Cost {
 }
 
 impl Cost {
-    /// Of patterns, by their texts and by how often they look at each byte beyond once.
+    /// Computes the cost from the patterns' texts and their extra comparisons per input byte.
     pub(crate) fn of<'p>(texts: impl Iterator<Item = &'p str>, looks_per_byte: impl Iterator<Item = u64>) -> Self {
         let per_text = texts.map(|text| 1 + (text.len() / COMPARED_AT_ONCE) as u64).sum();
         Self { per_text, per_byte: looks_per_byte.sum() }

@@ -1,4 +1,4 @@
-//! Conditions, with their values parsed.
+//! Evaluation of conditions, with their values parsed in advance.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -14,7 +14,7 @@ use crate::document::Version;
 use crate::template::{Substitutes, Template, Wildcards};
 use crate::value::{Decimal, address, moment, network};
 
-/// One key of one operator, compiled.
+/// A compiled condition: one operator applied to one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CompiledCondition {
     pub(crate) key: ContextKey,
@@ -32,9 +32,9 @@ enum Values {
     Decimals(Order, Box<[Box<str>]>),
     Moments(Order, Box<[Timestamp]>),
     Networks(Box<[IpNet]>),
-    /// Base64 has one form for any bytes, so that its text may be compared.
+    /// Base64 encoding is canonical, so the encoded strings can be compared directly.
     Binaries(Box<[Box<str>]>),
-    /// The values `true` and `false`, as far as the condition lists them.
+    /// Whether the condition lists `true`, `false` or both.
     Booleans {
         with_true: bool,
         with_false: bool,
@@ -53,8 +53,7 @@ impl CompiledCondition {
         Ok(Self { key: ContextKey::new(key), operator: *operator, values: compiled, has_variables, cost })
     }
 
-    /// Returns whether the condition holds. The answer is `in_doubt` if a key is ambiguous, or if an answer would take
-    /// too long.
+    /// Returns whether the condition holds. Returns `in_doubt` if a key is ambiguous or the step budget is exhausted.
     pub(crate) fn holds(&self, request: &Request<'_>, in_doubt: bool) -> bool {
         let context = request.context;
         let found = match context.find(&self.key) {
@@ -74,7 +73,7 @@ impl CompiledCondition {
         let negated = self.operator.negated;
         let matches = |value: &Cow<'_, str>| self.values.match_one(value, context);
         match self.operator.quantifier {
-            // One matching value is enough; a negated operator is the opposite.
+            // One matching value is enough. A negated operator inverts the result.
             None => found.iter().any(matches) != negated,
             Some(Quantifier::ForAllValues) => found.iter().all(|value| matches(value) != negated),
             Some(Quantifier::ForAnyValue) => found.iter().any(|value| matches(value) != negated),
@@ -98,13 +97,13 @@ impl CompiledCondition {
         self.templates().any(is_ambiguous)
     }
 
-    /// The values that may have variables.
+    /// Returns the values that may contain variables.
     pub(crate) fn templates(&self) -> impl Iterator<Item = &Template> {
         self.values.templates()
     }
 }
 
-/// `None` for a value that the operator cannot compare, an error for a variable that is none.
+/// Returns `None` if a value is invalid for the operator, or an error if a variable is malformed.
 fn compile(family: Family, values: &[String], version: Version) -> Option<Result<Values, String>> {
     let texts = |wildcards| -> Result<Box<[Template]>, String> {
         values.iter().map(|text| Template::parse(text, version, wildcards).map_err(str::to_owned)).collect()
@@ -133,13 +132,13 @@ fn compile(family: Family, values: &[String], version: Version) -> Option<Result
 }
 
 impl Values {
-    /// The templates that may have variables.
+    /// Returns the values that may contain variables.
     fn templates(&self) -> impl Iterator<Item = &Template> {
         let (texts, arns) = self.texts_and_arns();
         texts.iter().chain(arns.iter().map(ArnTemplate::template))
     }
 
-    /// The number of further looks that each of them takes at each byte of a text.
+    /// Returns each value's worst-case number of extra comparisons per input byte.
     fn looks_per_byte(&self) -> impl Iterator<Item = u64> {
         let (texts, arns) = self.texts_and_arns();
         texts.iter().map(Template::looks_per_byte).chain(arns.iter().map(ArnTemplate::looks_per_byte))
@@ -153,8 +152,8 @@ impl Values {
         }
     }
 
-    /// Returns whether one value of the request matches one value of the policy. A value that is not of the operator's
-    /// type matches none.
+    /// Returns whether a request value matches any of the policy's values. A value of the wrong type for the operator
+    /// never matches.
     fn match_one(&self, value: &str, context: &Context<'_>) -> bool {
         match self {
             Self::Texts(texts) => with_variables(texts, context, |text| text, |text, with| text.matches(with, value)),
@@ -192,7 +191,7 @@ impl Values {
     }
 }
 
-/// Returns whether one of the values matches. A value with a variable that has no text does not.
+/// Returns whether any value matches. A value with an unresolved variable does not.
 fn with_variables<T>(
     values: &[T],
     context: &Context<'_>,
@@ -202,7 +201,7 @@ fn with_variables<T>(
     values.iter().any(|value| template(value).test(context, false, |with| matches(value, with)))
 }
 
-/// Returns whether one of the comparisons has the order that the operator demands.
+/// Returns whether any comparison satisfies `order`.
 fn stands(order: Order, mut comparisons: impl Iterator<Item = Ordering>) -> bool {
     comparisons.any(|comparison| match order {
         Order::Equal => comparison.is_eq(),

@@ -1,24 +1,25 @@
-//! Hints: a few words for each statement that tell most requests apart without a look at the statement.
+//! Hints: a prefilter of a few machine words per statement, which rules out most requests without reading the
+//! statement.
 //!
-//! A user may have hundreds of statements, scattered over the memory, and a request concerns one or two of them. Their
-//! hints lie side by side.
+//! A user may have hundreds of statements scattered across the heap, of which a request matches one or two. Hints are
+//! stored contiguously, so scanning them is cache-friendly.
 
 use super::action::ActionHint;
 use super::{CompiledStatement, Request, RequestResource, ResourceSet};
 
-/// Words of the beginning of a resource's last part.
+/// The length of a resource prefix, in 64-bit words.
 const WORDS: usize = 3;
 
-/// The traits that a request must have for a statement to concern it.
+/// What a request must match for a statement to possibly apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hint {
     actions: ActionHint,
     beginning: Beginning,
-    /// The bits of the beginning that count.
+    /// The significant bits of `beginning`.
     mask: Beginning,
 }
 
-/// The first bytes of the last part of an ARN, with zeros behind a shorter one.
+/// The first bytes of an ARN's last part, padded with zeros.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Beginning([u64; WORDS]);
 
@@ -32,7 +33,7 @@ impl Beginning {
     }
 }
 
-/// The traits of a request.
+/// The summary of a request that hints are checked against.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Traits {
     actions: ActionHint,
@@ -43,7 +44,7 @@ impl Traits {
     pub(super) fn of(request: &Request<'_>) -> Self {
         let text = match &request.resource {
             RequestResource::Arn(arn) => arn.rest().as_bytes(),
-            // Only a star is about it, which has no beginning.
+            // Only `*` matches such a request, and it has an empty prefix.
             RequestResource::None => &[],
         };
         Self { actions: request.action.hint(), beginning: Beginning::of(text) }
@@ -57,7 +58,7 @@ impl Hint {
         Self { actions: statement.actions.hint(), beginning: Beginning::of(text), mask: Beginning::of(&known) }
     }
 
-    /// Returns whether the statement may concern a request. If the answer is no, it does not.
+    /// Returns whether the statement may apply to the request. There are no false negatives.
     pub(super) fn lets_through(&self, request: &Traits) -> bool {
         let words = self.beginning.0.iter().zip(&self.mask.0).zip(&request.beginning.0);
         let differences = words.fold(0, |all, ((wanted, mask), word)| all | (wanted ^ word) & mask);

@@ -1,10 +1,11 @@
-//! The principals of a statement, and how closely it names the caller.
+//! Matching of `Principal` and `NotPrincipal`, including how specifically a statement names the caller.
 //!
-//! `NotPrincipal` in a Deny spares a session only if account, role and session are all listed, and spares nobody who
-//! has a boundary, as in AWS. A user is spared if the user itself is listed; the account alone spares only its root.
+//! As on AWS, `NotPrincipal` in a Deny exempts a session only if its account, role and session are all listed, and
+//! never exempts a principal with a permissions boundary. A user is exempt if the user is listed. Listing only the
+//! account exempts only its root.
 //!
-//! An ARN that stands for a user or a role is compared by the id that it had when the policy was stored. An ARN that
-//! had no id then is never matched by a caller who has one, so a namesake that is made later inherits nothing.
+//! A user or role ARN is compared by the unique ID that it resolved to when the policy was stored. An ARN that did not
+//! resolve never matches a caller with an ID, so a principal created later under the same name inherits nothing.
 
 use types::AccountId;
 
@@ -13,21 +14,21 @@ use crate::document::{Effect, Principals};
 use crate::principal::PrincipalPattern;
 use crate::subject::{Subject, SubjectKind};
 
-/// `Principal` or `NotPrincipal`, compiled.
+/// A compiled `Principal` or `NotPrincipal` element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CompiledPrincipals {
     is_not: bool,
     patterns: Box<[CompiledPrincipal]>,
 }
 
-/// One principal. An ARN has beside it the id of the user or role that it stood for when the policy was stored.
+/// One principal. An ARN carries the unique ID of the user or role that it resolved to when the policy was stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum CompiledPrincipal {
     Anyone,
     Account(AccountId),
     User(Named),
     Role(Named),
-    /// A session; the id is its role's.
+    /// A role session. The ID is the role's.
     Session(Named),
     UniqueId(Box<str>),
     Service(Box<str>),
@@ -40,19 +41,19 @@ struct Named {
     id: Option<Box<str>>,
 }
 
-/// The closeness with which a policy names a principal, from the weakest. Where a resource's policy allows, this
-/// decides which other policies have to allow too.
+/// How specifically a policy names a principal, from weakest to strongest. When a resource policy allows a request,
+/// this determines which other policies must also allow it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Strength {
-    /// The account of the principal: only a delegation.
+    /// The principal's account. This only delegates to the account's own policies.
     Account,
-    /// The role of the session.
+    /// The session's role.
     Role,
-    /// All principals, by a star.
+    /// Every principal, through `*`.
     Anyone,
     /// The user, service or provider itself.
     Itself,
-    /// The very session.
+    /// The specific session.
     Session,
 }
 
@@ -65,12 +66,12 @@ impl CompiledPrincipals {
         Self { is_not, patterns: patterns.iter().map(CompiledPrincipal::new).collect() }
     }
 
-    /// ARNs that stand for a user or a role.
+    /// Returns the ARNs that refer to a user or role.
     pub(crate) fn arns(&self) -> impl Iterator<Item = &str> {
         self.patterns.iter().filter_map(|pattern| pattern.named().map(|named| named.arn.as_ref()))
     }
 
-    /// Gives the ARNs their ids.
+    /// Resolves each ARN to its unique ID.
     pub(crate) fn resolve(&mut self, id_of: &impl Fn(&str) -> Option<Box<str>>) {
         for pattern in &mut self.patterns {
             if let CompiledPrincipal::User(named) | CompiledPrincipal::Role(named) | CompiledPrincipal::Session(named) =
@@ -81,21 +82,21 @@ impl CompiledPrincipals {
         }
     }
 
-    /// The closeness with which a statement of that effect names the subject; `None` if the statement does not concern
-    /// it.
+    /// Returns how specifically a statement with this effect names the subject, or `None` if it does not apply to the
+    /// subject.
     pub(crate) fn strength(&self, subject: &Subject<'_>, effect: Effect, has_boundary: bool) -> Option<Strength> {
         let closest = self.patterns.iter().filter_map(|pattern| pattern.covers(subject)).max();
         match (self.is_not, effect) {
             (false, _) => closest,
-            // A principal that is covered in any way is left out of what everybody else gets.
+            // Any kind of match excludes the principal from an Allow with `NotPrincipal`.
             (true, Effect::Allow) => closest.is_none().then_some(Strength::Anyone),
             (true, Effect::Deny) => (has_boundary || !self.spare(subject)).then_some(Strength::Anyone),
         }
     }
 
-    /// Returns whether a Deny for everybody but these principals spares the subject. AWS compares each principal of the
-    /// request with the list: for a session, its account, its role and the session itself must be listed. The account
-    /// alone spares only its root.
+    /// Returns whether a Deny with this `NotPrincipal` list exempts the subject. AWS compares every principal of the
+    /// request with the list, so a session needs its account, its role and the session itself listed. Listing only the
+    /// account exempts only its root.
     ///
     /// Source: "NotPrincipal" in the IAM user guide.
     fn spare(&self, subject: &Subject<'_>) -> bool {
@@ -166,8 +167,8 @@ impl CompiledPrincipal {
 }
 
 impl Named {
-    /// Compares by id if the caller has one. Otherwise a namesake that is made later would inherit what the policy
-    /// grants.
+    /// Compares by unique ID if the caller has one, so that a principal recreated under the same name does not inherit
+    /// the policy's permissions.
     fn is(&self, id: Option<&str>, by_name: impl FnOnce() -> bool) -> bool {
         match id {
             Some(_) => self.id.as_deref() == id,

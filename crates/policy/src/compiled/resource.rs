@@ -1,14 +1,14 @@
-//! The resources of a statement.
+//! Matching of a statement's `Resource` and `NotResource` elements.
 //!
-//! A variable is refused before the last part of an ARN, and so is one that does not end: the pattern would silently
-//! match nothing, also in a Deny.
+//! Unterminated variables, and variables before the last part of an ARN, are rejected. Such a pattern would silently
+//! match nothing, even in a Deny.
 
 use super::{Cost, Request};
 use crate::arn::{Arn, ArnTemplate};
 use crate::document::{Resources, Version};
 use crate::template::{Template, Wildcards};
 
-/// `Resource` or `NotResource`, compiled.
+/// A compiled `Resource` or `NotResource` element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ResourceSet {
     is_not: bool,
@@ -16,17 +16,15 @@ pub(crate) struct ResourceSet {
     cost: Cost,
 }
 
-/// The resource of a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RequestResource<'a> {
-    /// An ARN.
     Arn(Arn<'a>),
-    /// None, as for actions that list: only `*` is about it.
+    /// No resource, as in list actions. Only `*` matches it.
     None,
 }
 
 impl<'a> RequestResource<'a> {
-    /// A text that is no ARN, `*` for example, is no resource.
+    /// Treats a string that is not an ARN, such as `*`, as no resource.
     pub(crate) fn new(resource: Option<&'a str>) -> Self {
         resource.and_then(Arn::parse).map_or(Self::None, Self::Arn)
     }
@@ -51,7 +49,8 @@ impl ResourceSet {
         Ok(Self { is_not, patterns, cost })
     }
 
-    /// `in_doubt` is the answer where a variable is ambiguous, and where finding out would take too long.
+    /// Returns whether the request's resource matches, or `in_doubt` if a variable is ambiguous or the step budget is
+    /// exhausted.
     pub(crate) fn has(&self, request: &Request<'_>, in_doubt: bool) -> bool {
         let Request { resource, context, effort, .. } = request;
         if let RequestResource::Arn(arn) = resource
@@ -66,9 +65,9 @@ impl ResourceSet {
         self.patterns.iter().any(matches) != self.is_not
     }
 
-    /// The common beginning of the last parts of all ARNs that the statement can concern.
+    /// Returns the common prefix of the last part of every ARN that the statement can match.
     pub(super) fn common_beginning(&self) -> &[u8] {
-        // If a variable is ambiguous, a Deny concerns every ARN.
+        // With an ambiguous variable, a Deny matches every ARN.
         let has_variables = |pattern: &ArnTemplate| !pattern.template().variables().is_empty();
         if self.is_not || self.patterns.iter().any(has_variables) {
             return &[];
@@ -82,7 +81,6 @@ impl ResourceSet {
     }
 }
 
-/// The common beginning of two texts.
 fn common<'a>(one: &'a [u8], other: &[u8]) -> &'a [u8] {
     let length = one.iter().zip(other).take_while(|(a, b)| a == b).count();
     one.get(..length).unwrap_or_default()

@@ -1,8 +1,8 @@
-//! Actions and condition keys that there are.
+//! Tables of known actions and condition keys.
 //!
-//! Source: the Service Authorization Reference of AWS.
+//! Source: the AWS Service Authorization Reference.
 
-/// The actions of a service; `None` for services of which not all are known here.
+/// Returns a service's actions, or `None` if there is no complete list for it.
 pub(super) fn actions(service: &str) -> Option<&'static [&'static str]> {
     match service {
         "secretsmanager" => Some(SECRETS_MANAGER),
@@ -13,11 +13,10 @@ pub(super) fn actions(service: &str) -> Option<&'static [&'static str]> {
     }
 }
 
-/// The services whose actions a cluster has.
+/// The service prefixes that Conclave implements.
 const SERVICES: &[&str] =
     &["secretsmanager", "kms", "sts", "iam", "cloudtrail", "cloudwatch", "sns", "logs", "signin", "conclave"];
 
-/// Returns whether a cluster has actions of the service.
 pub(super) fn is_service(service: &str) -> bool {
     SERVICES.contains(&service)
 }
@@ -27,8 +26,8 @@ pub(crate) fn is_service_namespace(name: &str) -> bool {
     name.eq_ignore_ascii_case("aws") || SERVICES.iter().any(|service| service.eq_ignore_ascii_case(name))
 }
 
-/// Returns whether a service that there is not was probably meant to be Secrets Manager. No other service of AWS has
-/// such a name.
+/// Returns whether an unknown service prefix is probably a misspelling of `secretsmanager`. No other AWS service has a
+/// similar name.
 pub(super) fn resembles_secrets_manager(service: &str) -> bool {
     service.starts_with("secret") || service.ends_with("tsmanager")
 }
@@ -152,7 +151,7 @@ const STS: &[&str] = &[
     "TagSession",
 ];
 
-/// Actions that only a statement about `*` is about.
+/// Actions that match only statements whose resource is `*`.
 pub(super) const WITHOUT_RESOURCE: &[&str] = &[
     "secretsmanager:BatchGetSecretValue",
     "secretsmanager:GetRandomPassword",
@@ -169,12 +168,12 @@ pub(super) const WITHOUT_RESOURCE: &[&str] = &[
     "iam:ListCertificateBindings",
 ];
 
-/// Returns whether requests for an action name something that policies can name too, as far as this list knows.
+/// Returns whether an action supports resource-level permissions, according to this table.
 pub fn has_resource(action: &str) -> bool {
     !WITHOUT_RESOURCE.iter().any(|name| action.eq_ignore_ascii_case(name))
 }
 
-/// Actions with which one can give oneself permissions.
+/// Actions that allow privilege escalation.
 pub(super) const ESCALATING: &[&str] = &[
     "iam:AddUserToGroup",
     "iam:AttachGroupPolicy",
@@ -198,7 +197,7 @@ pub(super) const ESCALATING: &[&str] = &[
     "sts:AssumeRole",
 ];
 
-/// Keys with one value that every request of a principal has.
+/// Single-valued keys that every authenticated request has.
 const ALWAYS: &[&str] = &[
     "aws:currenttime",
     "aws:epochtime",
@@ -233,19 +232,19 @@ pub(super) fn has_many_values(key: &str) -> bool {
     MANY_VALUES.iter().any(|known| known.eq_ignore_ascii_case(key))
 }
 
-/// The name of a key of Secrets Manager.
+/// Strips the `secretsmanager:` prefix from a key. Returns `None` for any other service.
 pub(super) fn own_key(key: &str) -> Option<&str> {
     let (service, name) = key.split_once(':')?;
     service.eq_ignore_ascii_case("secretsmanager").then_some(name)
 }
 
-/// Keys that all actions on a secret have.
+/// Keys available in every action on a secret.
 const OF_SECRETS: &[&str] = &["SecretId", "resource/AllowRotationLambdaArn", "SecretPrimaryRegion", "resource/Type"];
-/// Begins a key whose end is the key of a tag, in every action on a secret and CreateSecret.
+/// The prefix of tag keys, which are available in every action on a secret and in CreateSecret.
 const OF_TAGS: &str = "ResourceTag/";
 const WITHOUT_KEYS: &[&str] = &["BatchGetSecretValue", "GetRandomPassword", "ListSecrets"];
 
-/// Keys of single actions.
+/// Keys specific to individual actions.
 const OF_ACTIONS: &[(&str, &[&str])] = &[
     (
         "CreateSecret",
@@ -263,7 +262,7 @@ const OF_ACTIONS: &[(&str, &[&str])] = &[
     ("UpdateSecretVersionStage", &["VersionStage"]),
 ];
 
-/// Returns whether there is a key `secretsmanager:NAME`.
+/// Returns whether `secretsmanager:NAME` is a known condition key.
 pub(super) fn is_secrets_manager_key(name: &str) -> bool {
     SECRETS_MANAGER.iter().any(|action| action_has_key(action, name))
 }

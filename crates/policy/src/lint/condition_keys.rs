@@ -1,4 +1,5 @@
-//! Condition keys that no request covered by a statement has. A Deny that tests such a key protects nothing.
+//! Detects condition keys that are never present in the requests a statement covers. A Deny that tests such a key
+//! protects nothing.
 
 use super::catalog::own_key;
 use crate::document::{Kind, Principals, Statement};
@@ -53,7 +54,7 @@ const AUTHENTICATED_KEYS: &[&str] = &[
     "sts:externalid",
 ];
 
-/// Explains why the key is never present; `None` if a request may have it.
+/// Returns why the key is never present, or `None` if a request may have it.
 pub(super) fn why_absent(key: &str, statement: &Statement, kind: Kind) -> Option<&'static str> {
     let (issuer, name) = key.rsplit_once(':')?;
     let principals = match &statement.principals {
@@ -63,7 +64,7 @@ pub(super) fn why_absent(key: &str, statement: &Statement, kind: Kind) -> Option
     let is_trust = kind == Kind::Trust;
     let is_federated_only = is_trust && !principals.is_empty() && providers(statement).count() == principals.len();
     if is_reserved_issuer(issuer) {
-        // Statements for services are copied from AWS's guides, and never match a caller here.
+        // Statements for service principals are copied from AWS's guides and never match a caller here.
         let is_for_service = principals.iter().any(|pattern| matches!(pattern, PrincipalPattern::Service(_)));
         return match is_listed(key, AUTHENTICATED_KEYS) {
             _ if is_for_service || own_key(key).is_some() || is_listed(key, REQUEST_KEYS) => None,

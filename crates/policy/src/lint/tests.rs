@@ -3,7 +3,7 @@ use super::*;
 const REST: &str =
     r#""Action":"secretsmanager:GetSecretValue","Resource":"arn:aws:secretsmanager:*:*:secret:prod/db-??????""#;
 
-/// The codes of a policy with one statement of these members.
+/// Returns the finding codes for a policy with one statement that has these fields.
 fn codes(members: &str, kind: Kind) -> Vec<&'static str> {
     let text = format!(r#"{{"Version":"2012-10-17","Statement":{{{members}}}}}"#);
     let policy = Policy::parse(&text, kind).unwrap_or_else(|error| panic!("{error}: {text}"));

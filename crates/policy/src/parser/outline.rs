@@ -1,12 +1,13 @@
-//! A first look at a text, which costs no memory: its depth, how many texts it has, and where its statements are.
+//! A cheap pre-scan of a policy document. It checks the nesting depth and the number of strings, and locates the
+//! statements.
 
 use super::Malformed;
 use crate::document::{Policy, Position, Span};
 
-/// Finds the statements of a policy, in their order. The answer for a text that is no policy means nothing.
+/// Returns the spans of a policy's statements, in order. The result is meaningless if `text` is not a policy.
 ///
 /// # Errors
-/// A document that is deeper than [`Policy::DEPTH`] or has more than [`Policy::TEXTS`] texts.
+/// Fails if the document is nested deeper than [`Policy::DEPTH`] or has more than [`Policy::TEXTS`] strings.
 pub(super) fn read(text: &str) -> Result<Vec<Span>, Malformed> {
     let mut outline = Outline::default();
     for c in text.chars() {
@@ -20,17 +21,17 @@ struct Outline {
     place: Place,
     is_text: bool,
     is_escaped: bool,
-    /// Number of objects and lists that are open.
+    /// The number of open objects and lists.
     depth: usize,
-    /// True if the outermost list in the policy is open.
+    /// Whether a list directly inside the policy object is open.
     is_in_list: bool,
     texts: usize,
-    /// The beginning of the open statement.
+    /// The start of the current statement.
     start: Option<Position>,
     spans: Vec<Span>,
 }
 
-/// Counts lines and columns.
+/// Tracks the current line and column.
 struct Place(Position);
 
 impl Default for Place {
@@ -63,7 +64,7 @@ impl Outline {
         Ok(())
     }
 
-    /// The statements are all that is an object, or a list of objects, right in the policy.
+    /// Treats any object directly inside the policy object, or in a list directly inside it, as a statement.
     fn open(&mut self, c: char) {
         match (c, self.depth) {
             ('[', 1) => self.is_in_list = true,

@@ -1,11 +1,12 @@
-//! The principals in the text of a policy, which can change while all else stays as it was written.
+//! Rewrites the principals in a policy document, leaving all other text exactly as written.
 
-/// Replaces principals in the text of a policy: `other` gives the new text of a principal, or `None` if it stays.
+/// Replaces principals in a policy document. `other` returns the replacement for a principal, or `None` to keep it.
 ///
-/// Only values of `AWS` in `Principal` and `NotPrincipal` count. The same text in a condition stays.
+/// Only the `AWS` values of `Principal` and `NotPrincipal` are replaced. The same string in a condition is left
+/// unchanged.
 pub fn replace_principals(text: &str, other: impl Fn(&str) -> Option<String>) -> String {
     let mut replaced = String::with_capacity(text.len());
-    // The open objects, each with its last key, and the open lists.
+    // The stack of open containers: `Some(last key)` for an object and `None` for a list.
     let mut open: Vec<Option<String>> = Vec::new();
     let mut rest = text;
     while let Some((before, from)) = rest.find(['"', '{', '[', '}', ']']).and_then(|at| rest.split_at_checked(at)) {
@@ -34,13 +35,13 @@ pub fn replace_principals(text: &str, other: impl Fn(&str) -> Option<String>) ->
     replaced
 }
 
-/// Returns whether a text at this place names a principal of AWS.
+/// Returns whether a string at this JSON path is an `AWS` principal.
 fn is_principal(open: &[Option<String>]) -> bool {
     let keys: Vec<&str> = open.iter().flatten().map(String::as_str).collect();
     matches!(keys.as_slice(), ["Statement", "Principal" | "NotPrincipal", "AWS"])
 }
 
-/// Length of the text in quotes that `from` begins with.
+/// Returns the length of the quoted string at the start of `from`.
 fn length_of_text(from: &str) -> usize {
     let mut is_escaped = false;
     for (at, c) in from.char_indices().skip(1) {

@@ -26,7 +26,7 @@ fn resource(text: &str) -> Result<Policy, Malformed> {
     Policy::parse(text, Kind::Resource)
 }
 
-/// A resource's policy with one statement of these members.
+/// Builds a resource policy with one statement that has these fields.
 fn statement(members: &str) -> String {
     format!(r#"{{"Statement":{{{members}}}}}"#)
 }

@@ -116,13 +116,13 @@ fn a_boundary_and_a_policy_of_the_resource_count() {
     assert_eq!(one(simulation), (Outcome::ImplicitDeny, Layer::Boundary, Some(false), 0));
     let kms = Simulation { actions: &["kms:Decrypt"], ..simulation };
     assert_eq!(one(kms), (Outcome::Allow, Layer::Identity, Some(true), 1));
-    // A policy that names the user needs neither.
+    // A resource policy that names the user needs neither an identity policy nor the boundary's permission.
     let resource_policy = Some(source("resource", &to_alice));
     let named = Simulation { policies: &none, resource_policy, ..simulation };
     assert_eq!(one(named), (Outcome::Allow, Layer::Resource, Some(false), 1));
     let abroad = Simulation { resource_owner: Some("arn:aws:iam::444455556666:root"), ..named };
     assert_eq!(one(abroad), (Outcome::ImplicitDeny, Layer::Identity, Some(false), 0));
-    // A key's policy that does not say so keeps the policies of the account out.
+    // Identity policies have no effect unless the key policy delegates to the account.
     let key = Simulation { boundary: None, resource_policy, actions: &["kms:Decrypt"], ..simulation };
     assert_eq!(one(key), (Outcome::ImplicitDeny, Layer::Resource, None, 0));
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::generators;
 use crate::reference::{Answer, Case, decide};
 
-/// A case with its policies read.
+/// A test case with its policies parsed.
 pub(crate) struct Read {
     identity: Vec<(String, Policy)>,
     boundary: Option<Policy>,
@@ -51,7 +51,7 @@ impl Read {
     }
 }
 
-/// Lets the evaluator decide a case.
+/// Decides a case with the real evaluator.
 fn evaluated(case: &Case) -> Answer {
     let read = Read::new(case);
     let (identity, guardrails) = (named(&read.identity), named(&read.guardrails));
@@ -135,7 +135,7 @@ fn the_evaluator_and_the_reference_agree() {
         *outcomes.entry((evaluated.0, evaluated.1)).or_default() += 1;
     }
     println!("{cases} cases from seed {first}: {outcomes:#?}");
-    // A generator that only meets denials would prove little.
+    // A generator that only produced denials would prove little.
     for outcome in [
         ("allow", "identity"),
         ("allow", "resource"),

@@ -1,4 +1,4 @@
-//! Draws policies and requests that meet often: from few words, so that a match is as likely as a miss.
+//! Generates random policies and requests from a small vocabulary, so that matches are as likely as misses.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ const USERS: [(&str, &str); 3] = [
     ("arn:aws:iam::111122223333:user/team/bob", "AIDAAAAAAAAAAAAAAAAA2"),
     ("arn:aws:iam::444455556666:user/alice", "AIDAAAAAAAAAAAAAAAAA3"),
 ];
-/// The role, its id, and a session of it.
+/// Role ARN, role ID and session ARN.
 const ROLES: [(&str, &str, &str); 3] = [
     ("arn:aws:iam::111122223333:role/app", "AROAAAAAAAAAAAAAAAAA1", "arn:aws:sts::111122223333:assumed-role/app/s1"),
     ("arn:aws:iam::111122223333:role/svc/db", "AROAAAAAAAAAAAAAAAAA2", "arn:aws:sts::111122223333:assumed-role/db/s1"),
@@ -135,7 +135,7 @@ const NETWORKS: [&str; 9] = [
 ];
 const BOOLEANS: [&str; 5] = ["true", "false", "TRUE", "False", "1"];
 const BINARIES: [&str; 3] = ["AAEC", "AAE=", "AAED"];
-/// Keys of texts; those of the other families are one each.
+/// String condition keys. Every other operator family has a single key.
 const TEXT_KEYS: [&str; 8] = [
     "aws:username",
     "aws:PrincipalTag/Team",
@@ -158,7 +158,7 @@ fn some(rng: &mut Rng, all: &[&str]) -> Value {
     }
 }
 
-/// Draws everything that a decision rests on.
+/// Generates all inputs of one decision.
 pub(crate) fn case(rng: &mut Rng) -> Case {
     let identity = (0..rng.usize(..4)).map(|_| policy(rng, "identity")).collect();
     let boundary = chance(rng, 4).then(|| policy(rng, "identity"));
@@ -182,7 +182,7 @@ pub(crate) fn case(rng: &mut Rng) -> Case {
     }
 }
 
-/// One of `of` times.
+/// Returns true with probability `1 / of`.
 fn chance(rng: &mut Rng, of: usize) -> bool {
     rng.usize(..of) == 0
 }
@@ -222,7 +222,7 @@ fn owner(rng: &mut Rng) -> Owner {
         ids.insert(role.to_owned(), id.to_owned());
         ids.insert(session.to_owned(), id.to_owned());
     }
-    // Some are gone, and some are others of the same name.
+    // Some principals were deleted, and some were recreated under the same name.
     for id in ids.values_mut() {
         if chance(rng, 6) {
             id.replace_range(20.., "9");
@@ -240,12 +240,12 @@ fn owner(rng: &mut Rng) -> Owner {
 fn context(rng: &mut Rng) -> Vec<(String, Vec<String>)> {
     let mut context: Vec<(String, Vec<String>)> = Vec::new();
     let mut put = |key: &str, values: Vec<String>| {
-        // The same spelling replaces.
+        // A key with identical spelling is replaced.
         context.retain(|(known, _)| known != key);
         context.push((key.to_owned(), values));
     };
     for key in TEXT_KEYS {
-        // Two spellings of one key are rare: they hide everything else.
+        // Keep ambiguous keys rare, because they mask every other result.
         let is_twin = key == "aws:principaltag/TEAM";
         if chance(rng, if is_twin { 12 } else { 2 }) {
             let values = if key == "aws:TagKeys" { rng.usize(..4) } else { 1 };
@@ -321,7 +321,7 @@ fn principal(rng: &mut Rng) -> Value {
         1 => json!({"Service": some(rng, &SERVICES)}),
         2 => json!({"AWS": some(rng, &names), "Service": some(rng, &SERVICES)}),
         3 => {
-            // A list that spares a session from a denial for everybody else.
+            // A list that exempts a session from a `NotPrincipal` Deny.
             let (role, _, session) = ROLES[rng.usize(..ROLES.len())];
             json!({"AWS": [role, session, role.split(':').nth(4).unwrap()]})
         }
@@ -329,7 +329,7 @@ fn principal(rng: &mut Rng) -> Value {
     }
 }
 
-/// An operator with its keys.
+/// Generates a condition operator with its keys.
 fn operator(rng: &mut Rng) -> (String, Value) {
     let texts = [
         "StringEquals",
@@ -366,7 +366,7 @@ fn operator(rng: &mut Rng) -> (String, Value) {
             members.insert(key.to_owned(), some(rng, values));
         }
     }
-    // Numbers and booleans may stand there without quotes.
+    // Numbers and booleans may be unquoted.
     if name == "NumericLessThan" && chance(rng, 2) {
         members.insert("a:Number".to_owned(), json!(3600));
     }

@@ -1,8 +1,9 @@
-//! Everything that can be done with a text that may be a policy; a target of `tests/fuzz` too.
+//! Exercises every policy operation on arbitrary input. Also a target of `tests/fuzz`.
 
 use policy::{Context, Kind, Layers, Named, Policy, ResourceLayer, Rule, Subject, evaluate, explain, lint};
 
-/// Reads a text as every kind of policy, and uses what can be read. Nothing may panic, and no two answers may differ.
+/// Parses `text` as every kind of policy and evaluates those that parse. Nothing may panic, and the results must be
+/// consistent.
 pub(crate) fn use_it(text: &str) {
     let mut context = Context::new();
     context.set("aws:username", "alice");

@@ -1,4 +1,4 @@
-//! The interplay of the policies of a subject, its boundary, its session, the resource and the guardrails.
+//! Tests how identity policies, permissions boundaries, session policies, resource policies and guardrails combine.
 
 use policy::{Cause, Context, Decision, Kind, Layer, Layers, Named, Outcome, Policy, ResourceLayer, Rule, Subject};
 use policy::{SubjectKind, evaluate, explain};
@@ -22,7 +22,7 @@ fn policy(statements: &str) -> Policy {
     Policy::parse(&format!(r#"{{"Version":"2012-10-17","Statement":[{statements}]}}"#), Kind::Identity).unwrap()
 }
 
-/// The id that a name stands for today.
+/// Returns the unique ID that an ARN currently resolves to.
 fn id_of(arn: &str) -> Option<&'static str> {
     [(ALICE, ALICE_ID), (ROLE, ROLE_ID), (SESSION, ROLE_ID)]
         .into_iter()
@@ -30,7 +30,7 @@ fn id_of(arn: &str) -> Option<&'static str> {
         .map(|(_, id)| id)
 }
 
-/// The policy of a resource, with its principals resolved.
+/// Builds a resource policy with resolved principals.
 fn of_resource(effect: &str, principal: &str) -> Policy {
     let statement = format!(r#"{{"Sid":"r","Effect":"{effect}",{principal},"Action":"*","Resource":"*"}}"#);
     let text = format!(r#"{{"Version":"2012-10-17","Statement":{statement}}}"#);
@@ -53,7 +53,7 @@ fn root() -> Subject<'static> {
     Subject { account: HOME.parse().ok(), arn: ROOT, kind: SubjectKind::Root }
 }
 
-/// Everything that may be in force. Each policy is a list of statements.
+/// All policies that can apply to a request, each as a list of statements.
 #[derive(Clone, Copy, Default)]
 struct Given<'a> {
     identity: &'a str,
@@ -77,7 +77,7 @@ fn decided_on(subject: Subject<'_>, action: &str, given: Given<'_>) -> (Outcome,
     let sessions = given.session.map(|text| parse(text).into_iter().collect::<Vec<_>>());
     let guardrail = given.guardrail.map(policy);
     let all = |policies: &'_ [Policy]| -> Vec<Named<'static>> {
-        // Leaked for the length of a test.
+        // Leaked for the duration of the test.
         policies.iter().map(|policy| Named { name: "policy", policy: Box::leak(Box::new(policy.clone())) }).collect()
     };
     let identity = all(identity.as_slice());
@@ -98,7 +98,7 @@ fn decided_on(subject: Subject<'_>, action: &str, given: Given<'_>) -> (Outcome,
     };
     let context = Context::new();
     let decision = evaluate(&subject, action, Some(SECRET), &context, &layers);
-    // An explanation never comes to another decision.
+    // `explain` must always agree with `evaluate`.
     let why = explain(&subject, action, Some(SECRET), &context, &layers);
     assert_eq!(why.decision, decision);
     assert_eq!(why.needed.is_empty(), decision.is_allowed(), "{why:#?}");
@@ -159,7 +159,7 @@ fn how_closely_a_resource_names_who_asks_decides_which_limits_count() {
     let narrow = Given { boundary: Some(OTHER), ..Given::default() };
     let short = Given { session: Some(OTHER), ..Given::default() };
     for (subject, resource, plain, with_boundary, with_session) in [
-        // An account only hands on the decision.
+        // Naming the account only delegates to its identity policies.
         (alice(), &account, (LACKS, Layer::Identity), (LACKS, Layer::Identity), (LACKS, Layer::Identity)),
         (session(), &account, (LACKS, Layer::Identity), (LACKS, Layer::Identity), (LACKS, Layer::Identity)),
         (session(), &role, (ALLOWED, Layer::Resource), (LACKS, Layer::Boundary), (LACKS, Layer::Session)),
@@ -252,7 +252,7 @@ fn a_role_is_assumed_by_whom_it_trusts() {
     assert_eq!(assume(alice(), of(&by_account, "")), (LACKS, Layer::Identity));
     assert_eq!(assume(alice(), of(&by_account, ALLOW)), (ALLOWED, Layer::Identity));
     assert_eq!(assume(session(), of(&by_name, ALLOW)), (LACKS, Layer::Resource));
-    // Another account may trust, and its own must let go.
+    // Across accounts, the caller's identity policy must allow the call too.
     assert_eq!(assume(alice(), Given { is_abroad: true, ..of(&by_name, "") }), (LACKS, Layer::Identity));
     assert_eq!(assume(alice(), Given { is_abroad: true, ..of(&by_name, ALLOW) }), (ALLOWED, Layer::Identity));
     let lambda = trust(r#""Principal":{"Service":"lambda.amazonaws.com"}"#);
@@ -282,7 +282,7 @@ fn a_namesake_made_later_inherits_nothing() {
         assert_eq!(decided(old, given), (ALLOWED, Layer::Resource), "{principal}");
         assert_eq!(decided(new, given), (LACKS, Layer::Identity), "{principal}");
     }
-    // An ARN that was never resolved matches no caller with an id.
+    // An unresolved ARN never matches a caller that has a unique ID.
     let text = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::111122223333:user/alice"},"Action":"*","Resource":"*"}}"#;
     let unresolved = Policy::parse(text, Kind::Resource).unwrap();
     assert_eq!(unresolved.principals_to_resolve(), [ALICE]);
@@ -312,7 +312,7 @@ fn a_denial_for_everybody_else_spares_only_whom_it_lists_in_full() {
         let given = Given { identity: ALLOW, resource: Some(&denial), ..Given::default() };
         let expected = if spared { (ALLOWED, Layer::Identity) } else { (DENIED, Layer::Resource) };
         assert_eq!(decided(subject, given), expected, "{} {list:?}", subject.arn);
-        // A caller with a boundary is not spared.
+        // A caller with a permissions boundary is never exempt.
         let bounded = Given { boundary: Some(ALLOW), ..given };
         assert_eq!(decided(subject, bounded), (DENIED, Layer::Resource), "{} {list:?}", subject.arn);
     }

@@ -1,4 +1,4 @@
-//! The promises of `policy`, tested through its public interface only.
+//! Integration tests of the `policy` crate's public API.
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 mod differential;

@@ -1,4 +1,4 @@
-//! Documents that were made to hurt.
+//! Tests with malicious policy documents.
 
 use policy::{Context, Kind, Layers, Named, Outcome, Policy, Subject, Weighed, evaluate, weigh};
 use types::{Steps, limits};
@@ -21,7 +21,7 @@ fn twenty_kilobytes_that_lie_a_thousand_deep_are_refused_at_once() {
         assert!(text.len() >= 20_000);
         assert_eq!(refused(&text), "the policy is more than 8 objects and lists deep");
     }
-    // The depth is in a part that no reader would look at.
+    // The nesting is in a part that the parser would otherwise skip.
     let hidden = format!(
         r#"{{"Statement":{{{REST},"Condition":{{"StringEquals":{{"a:b":{}1{}}}}}}}}}"#,
         "[".repeat(900),
@@ -37,7 +37,7 @@ fn ten_thousand_statements_are_refused() {
     let all = vec![format!("{{{REST}}}"); 10_000].join(",");
     let what = refused(&format!(r#"{{"Statement":[{all}]}}"#));
     assert_eq!(what, "the policy has more than 10000 texts");
-    // So small that their texts would be few enough.
+    // Empty statements stay below the limit on strings.
     let all = vec!["{}"; 10_000].join(",");
     assert_eq!(refused(&format!(r#"{{"Statement":[{all}]}}"#)), "a statement has no Resource");
     let all = vec![format!("{{{REST}}}"); 1_001].join(",");
@@ -53,7 +53,7 @@ fn a_hundred_thousand_values_are_refused() {
 
 #[test]
 fn a_nul_ends_nothing() {
-    // Raw control characters are no JSON; escaped ones are characters like others.
+    // Raw control characters are invalid JSON. Escaped ones are ordinary characters.
     assert!(refused("{\"Statement\":{\"Sid\":\"a\0b\"}}").contains("control character"));
     for (member, what) in [
         (r#""Sid":"a\u0000""#, "Sid"),
@@ -84,21 +84,21 @@ fn decided(policy: &Policy, resource: &str) -> Outcome {
 
 #[test]
 fn odd_unicode_is_text_or_is_refused() {
-    // Half of a pair is no character.
+    // A lone surrogate is not a character.
     assert!(Policy::parse(r#"{"Id":"\ud800","Statement":{}}"#, Kind::Identity).is_err());
-    // Letters that look like those of an element, and a mark of the order of bytes.
+    // Homoglyphs in an element name, and a byte order mark.
     assert!(refused(&format!(r#"{{"Stat\u0435ment":{{{REST}}}}}"#)).contains("not an element"));
     assert!(Policy::parse(&format!("\u{feff}{{\"Statement\":{{{REST}}}}}"), Kind::Identity).is_err());
     assert!(
         refused(r#"{"Statement":{"Effect":"\uff21llow","Action":"*","Resource":"*"}}"#)
             .contains("neither Allow nor Deny")
     );
-    // Escapes that spell an element are the element: it comes twice.
+    // An escaped element name is the same name, so this is a duplicate.
     let twice = format!(r#"{{"Statement":{{{REST},"\u0045ffect":"Deny"}}}}"#);
     assert!(refused(&twice).contains("Effect comes twice"));
     let right_to_left = format!("{{\"Id\":\"\u{202e}\u{10ffff}\u{1f512}\",\"Statement\":{{{REST}}}}}");
     assert!(Policy::parse(&right_to_left, Kind::Identity).is_ok());
-    // Characters that are not ASCII count as one each, in patterns and in places.
+    // A non-ASCII character counts as one character, in patterns and in error positions.
     let policy = r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"arn:aws:a:b:c:\ud83d\udd12?"}}"#;
     let policy = Policy::parse(policy, Kind::Identity).unwrap();
     assert_eq!(decided(&policy, "arn:aws:a:b:c:\u{1f512}\u{1f513}"), Outcome::Allow);
@@ -152,7 +152,7 @@ fn numbers_that_json_does_not_keep_are_refused() {
     }
 }
 
-/// A pattern of 100,000 characters against a text of 800,000, both chosen by an attacker.
+/// A 100,000-character pattern against an 800,000-character value, both attacker-controlled.
 #[test]
 fn what_would_take_too_long_to_find_out_is_in_doubt() {
     let outcome = |pattern: &str, agent: &str| {
@@ -174,14 +174,14 @@ fn what_would_take_too_long_to_find_out_is_in_doubt() {
     let slow = format!("*{}b*", "?a".repeat(50_000));
     let text = "a".repeat(800_000);
     assert_eq!(outcome(&slow, &text), [Outcome::ImplicitDeny, Outcome::ExplicitDeny]);
-    // The length alone is no reason for doubt.
+    // Length alone does not exhaust the budget.
     assert_eq!(outcome("*b*", &text), [Outcome::ImplicitDeny, Outcome::Allow]);
     assert_eq!(outcome("*a*", &text), [Outcome::Allow, Outcome::ExplicitDeny]);
     assert_eq!(outcome(&slow, "curl/8"), [Outcome::ImplicitDeny, Outcome::Allow]);
 }
 
-/// Nothing here is in doubt for a whole budget, and everything for a spent one. Actions cost too, where they are
-/// patterns.
+/// Every match here succeeds with a full budget and is indeterminate with an exhausted one. Action patterns cost steps
+/// too.
 #[test]
 fn a_decision_takes_its_steps_from_the_request() {
     let pattern = "?*".repeat(1_000);

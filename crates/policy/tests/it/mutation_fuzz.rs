@@ -12,7 +12,7 @@ use policy::{Kind, Policy};
 
 use crate::hardened::use_it;
 
-/// Pieces of the language, put in anywhere.
+/// Fragments of the policy language, inserted at random positions.
 const PIECES: [&str; 34] = [
     "\"",
     "\\",
@@ -60,7 +60,7 @@ fn corpus() -> Vec<String> {
     texts
 }
 
-/// One change to a document, or up to eight: more leave few that are policies still.
+/// Applies one to eight mutations. With more, few results are still valid policies.
 fn mutated(rng: &mut Rng, corpus: &[String]) -> String {
     let mut bytes = corpus[rng.usize(..corpus.len())].clone().into_bytes();
     let changes = if rng.bool() { 1 } else { rng.usize(1..=8) };
@@ -75,7 +75,7 @@ fn mutated(rng: &mut Rng, corpus: &[String]) -> String {
                 bytes.splice(at..at, piece.bytes());
             }
             3 => {
-                // A part of another document.
+                // Splice in part of another document.
                 let other = corpus[rng.usize(..corpus.len())].as_bytes();
                 let from = rng.usize(..=other.len());
                 let end = (from + rng.usize(..200)).min(other.len());

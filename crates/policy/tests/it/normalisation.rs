@@ -1,14 +1,15 @@
-//! Names are compared byte for byte, as they are acted on: nothing is folded, decoded, cleaned or completed. Only the
-//! names of actions and condition keys ignore ASCII case.
+//! Tests that names are compared byte for byte, exactly as they are used: no case folding, decoding, cleanup or
+//! completion. Only action names and condition keys ignore ASCII case.
 //!
-//! Vault's and OpenBao's policies were passed by paths in another case, with `..`, or with a glob in a template.
+//! Policies in Vault and OpenBao have been bypassed with paths in a different case, with `..`, and with a glob in a
+//! template.
 
 use policy::{Context, Kind, Layers, Named, Outcome, Policy, Subject, evaluate};
 use serde_json::json;
 
 const PREFIX: &str = "arn:aws:secretsmanager:eu-west-1:111122223333:secret:";
 
-/// Names that some system or other takes for `prod/db-AbCdEf`.
+/// Names that other systems treat as equal to `prod/db-AbCdEf`.
 const LOOKALIKES: [&str; 34] = [
     "PROD/db-AbCdEf",
     "Prod/db-AbCdEf",
@@ -71,8 +72,7 @@ fn a_name_means_itself() {
     for other in LOOKALIKES {
         let other = format!("{PREFIX}{other}");
         assert!(!allows(&own, &other), "{other:?}");
-        // The other way round too: a caller that may read the lookalike may not read this secret. One of them has a
-        // wildcard.
+        // Conversely, access to the lookalike must not grant access to this secret. One lookalike contains a wildcard.
         let is_pattern = other.ends_with('?');
         assert!(is_pattern || !allows(&other, &own), "{other:?}");
         assert!(allows(&other, &other) || is_pattern, "{other:?}");
@@ -107,7 +107,7 @@ fn a_denied_folder_is_denied_by_its_bytes_and_allowed_ones_reach_no_other() {
 
 #[test]
 fn unicode_forms_are_different_names() {
-    // One letter; a letter and an accent; the same in capitals; full width.
+    // Precomposed, decomposed, upper case and full width.
     let forms = [
         "caf\u{e9}",
         "cafe\u{301}",
@@ -170,7 +170,7 @@ fn a_tag_cannot_be_a_pattern_or_a_path() {
         context.set("aws:PrincipalTag/team", tag);
         context.set("aws:PrincipalTag/other", "prod");
         assert_eq!(allows_in(&pattern, &format!("{PREFIX}prod/db-AbCdEf"), &context), reads_prod, "{tag:?}");
-        // The character stands for its own bytes.
+        // The substituted value matches literally.
         assert!(allows_in(&pattern, &format!("{PREFIX}{tag}/db-AbCdEf"), &context), "{tag:?}");
     }
 }

@@ -1,23 +1,22 @@
-//! A second evaluator, to hold the real one against: written from the rules, on the JSON as it is, without any thought
-//! of speed. It shares no code with the crate.
+//! A reference evaluator for differential testing. It applies the rules directly to the raw JSON, ignores performance,
+//! and shares no code with the crate.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde_json::{Map, Value};
 
-/// The caller of a case.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     /// `root`, `user`, `session` or `service`.
     pub(crate) kind: &'static str,
     pub(crate) arn: String,
     pub(crate) account: String,
-    /// A user's id, or that of a session's role.
+    /// The unique ID of the user, or of the session's role.
     pub(crate) id: Option<String>,
 }
 
-/// Everything that a decision rests on.
+/// All inputs of one decision.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
     pub(crate) caller: Caller,
@@ -32,21 +31,21 @@ pub(crate) struct Case {
     pub(crate) granted: bool,
 }
 
-/// The facts about the resource.
+/// The resource's owner and policy.
 #[derive(Clone, Debug)]
 pub(crate) struct Owner {
     pub(crate) account: String,
     /// `ordinary`, `key` or `trust`.
     pub(crate) rule: &'static str,
     pub(crate) policy: Option<Value>,
-    /// The ids that ARNs stood for when the policy was stored.
+    /// The unique IDs that ARNs resolved to when the policy was stored.
     pub(crate) ids: BTreeMap<String, String>,
 }
 
-/// `allow`, `explicit` or `implicit`, then the layer, then policy and statement of a denial.
+/// The outcome (`allow`, `explicit` or `implicit`), the deciding layer, and the policy and statement indexes of a Deny.
 pub(crate) type Answer = (&'static str, &'static str, Option<(usize, usize)>);
 
-/// The answer to a question that a caller may have made ambiguous.
+/// Three-valued logic, because a caller can make a condition key ambiguous.
 #[derive(Clone, Copy, PartialEq)]
 enum Truth {
     Yes,
@@ -132,7 +131,7 @@ pub(crate) fn decide(case: &Case) -> Answer {
     let named_itself = names("itself") || names("session") || names("anyone");
     let granted = case.granted && rule == "key";
 
-    // The way to an Allow: by what, and which layers must allow too.
+    // Determine what grants access, and which other layers must allow it too.
     let boundary_check = ("boundary", boundary_allows);
     let session_check = ("session", session_allows);
     let identity_check = ("identity", identity_allows);
@@ -159,10 +158,10 @@ pub(crate) fn decide(case: &Case) -> Answer {
     }
 }
 
-/// One statement that applies.
+/// A statement that applies to the request.
 struct Said {
     effect: String,
-    /// `account`, `role`, `anyone`, `itself`, `session`, or nothing if the caller is not named.
+    /// How the statement names the caller: `account`, `role`, `anyone`, `itself`, `session`, or empty if it does not.
     names: &'static str,
     policy: usize,
     statement: usize,
@@ -184,7 +183,7 @@ fn layer(case: &Case, policies: &[Value]) -> Vec<Said> {
             let applies = match applies {
                 Truth::Yes => true,
                 Truth::No => false,
-                // An ambiguous answer must not open anything.
+                // Fail closed on an ambiguous result.
                 Truth::Unknown => effect == "Deny",
             };
             if applies {
@@ -233,7 +232,7 @@ fn resource(case: &Case, statement: &Map<String, Value>, variables: bool) -> Tru
     }
 }
 
-/// The way in which a statement names the caller; `None` if it does not.
+/// Returns how a statement names the caller, or `None` if it does not.
 fn principal(case: &Case, statement: &Map<String, Value>, effect: &str) -> Option<&'static str> {
     let (list, is_not) = match (statement.get("Principal"), statement.get("NotPrincipal")) {
         (Some(list), None) => (list, false),
@@ -285,7 +284,7 @@ fn one_principal(case: &Case, sort: &str, name: &str) -> Option<&'static str> {
         return (caller.kind == kind && caller.id.as_deref() == Some(name)).then_some(strength);
     }
     let stored = case.owner.as_ref().and_then(|owner| owner.ids.get(name));
-    // If there are ids, names do not count.
+    // Unique IDs take precedence over names.
     let same_id = caller.id.is_none() || caller.id.as_ref() == stored;
     let by_id = caller.id.is_some();
     if name.contains(":user/") {
@@ -314,7 +313,7 @@ fn conditions(case: &Case, statement: &Map<String, Value>, variables: bool) -> T
     Truth::all(all)
 }
 
-/// The values of a key in the context: none, or an error if the key has two spellings.
+/// Looks up a condition key. Fails if it is present in two spellings.
 fn looked_up(case: &Case, key: &str) -> Result<Option<Vec<String>>, ()> {
     let mut found: Vec<&(String, Vec<String>)> =
         case.context.iter().filter(|(known, _)| known.eq_ignore_ascii_case(key)).collect();
@@ -365,7 +364,7 @@ fn condition(case: &Case, operator: &str, key: &str, values: &[String], variable
     })
 }
 
-/// Returns whether one value of the request matches one of the policy.
+/// Returns whether one request value matches one policy value.
 fn one(operator: &str, pattern: &[Piece], value: &str) -> bool {
     let literal: String = pattern
         .iter()
@@ -408,7 +407,7 @@ fn ordered(order: &str, value: i128, wanted: i128) -> bool {
     }
 }
 
-/// A decimal times ten to the eighteenth.
+/// Parses a decimal, scaled by 10^18.
 fn scaled(text: &str) -> Option<i128> {
     let (negative, digits) = match text.as_bytes().first()? {
         b'-' => (true, &text[1..]),
@@ -466,7 +465,7 @@ enum Expanded {
     Pieces(Vec<Piece>),
     /// A variable has no value.
     Nothing,
-    /// A variable has a key in two spellings.
+    /// A variable's key is present in two spellings.
     Unknown,
 }
 
@@ -488,7 +487,7 @@ fn expanded(case: &Case, text: &str, variables: bool, wildcards: bool) -> Expand
     let (mut nothing, mut unknown) = (false, false);
     while let Some(start) = rest.find("${") {
         pieces.extend(pieces_of(&rest[..start], wildcards));
-        // A default may hold a brace.
+        // A default value may contain a brace.
         let inside = &rest[start + 2..];
         let quoted = inside.find('\'').filter(|quote| *quote < inside.find('}').unwrap());
         let end = match quoted {
@@ -523,8 +522,7 @@ fn expanded(case: &Case, text: &str, variables: bool, wildcards: bool) -> Expand
     }
 }
 
-/// Returns whether a pattern matches a text: a table of every beginning of the one against every beginning of the
-/// other.
+/// Matches a glob by dynamic programming over all prefixes of the pattern and the text.
 fn glob(pattern: &[Piece], text: &str) -> bool {
     let text: Vec<char> = text.chars().collect();
     let mut fits = vec![vec![false; text.len() + 1]; pattern.len() + 1];

@@ -1,4 +1,4 @@
-//! Decisions that are known to be right, one policy each.
+//! Test vectors: single policies with known correct decisions.
 
 use policy::{Context, Kind, Layers, Malformed, Named, Outcome, Policy, ResourceLayer, Rule, Subject, evaluate};
 use serde_json::Value;
@@ -18,7 +18,7 @@ fn context(vector: &Value) -> Vec<(String, Vec<String>)> {
     vector["ctx"].as_object().unwrap().iter().map(|(key, value)| (key.clone(), values(value))).collect()
 }
 
-/// Returns whether the policy names principals, as the policies of resources do.
+/// Returns whether the policy names principals, as resource policies do.
 fn is_of_a_resource(vector: &Value) -> bool {
     let statements = vector["policy"]["Statement"].as_array().unwrap();
     statements.iter().any(|statement| statement.get("Principal").is_some() || statement.get("NotPrincipal").is_some())

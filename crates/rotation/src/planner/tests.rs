@@ -4,7 +4,7 @@ use super::*;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
-/// Enough for any plan here.
+/// Limits that no test reaches.
 const PLENTY: Bounds = Bounds { at_once: 10_000, taken_up: 10_000 };
 
 fn at(ms: u64) -> Timestamp {
@@ -31,7 +31,7 @@ fn under_way(rotator: &str, turn: Turn, not_before: u64) -> Entry {
 }
 
 impl Planner {
-    /// The first moment at which something may be due, whether or not there is room for it.
+    /// Returns the earliest time at which a rotation may be due, ignoring concurrency limits.
     fn next_due(&self) -> Option<Timestamp> {
         self.waiting.values().filter_map(|waiting| waiting.first()).map(|(at, _)| *at).min()
     }
@@ -53,7 +53,7 @@ fn a_secret_is_taken_up_once_in_its_window_and_never_before() {
     assert!(planner.running.contains_key(&1));
     assert_eq!(planner.plan(due, PLENTY, |_| 1), []);
 
-    // The rotation has ended, and the next one counts from then.
+    // The rotation has finished, and the next window is computed from that time.
     planner.set(1, Some(entry("rate(10 days)", due.as_millis())), due);
     planner.finished(1, due);
     assert!(planner.next_due().unwrap() >= at(20 * DAY_MS));
@@ -63,14 +63,14 @@ fn a_secret_is_taken_up_once_in_its_window_and_never_before() {
 
 #[test]
 fn what_was_missed_or_failed_is_taken_up_by_the_next_window() {
-    // No node led for two months: the secret is due at once, in the window of today.
+    // After two months without a leader, the secret is due immediately, in today's window.
     let mut planner = Planner::default();
     let now = at(70 * DAY_MS + 20 * HOUR_MS);
     planner.set(1, Some(entry("rate(10 days)", 0)), now);
     let [task] = planner.plan(now, PLENTY, |_| 1)[..] else { panic!("one task") };
     assert_eq!(task.window, Some(Window { start: at(70 * DAY_MS), end: at(71 * DAY_MS) }));
 
-    // The rotation fails, and rests until tomorrow.
+    // The rotation fails and waits until tomorrow.
     let failed = Entry { progress: Progress::Failed(now), ..entry("rate(10 days)", 0) };
     planner.set(1, Some(failed), now);
     planner.finished(1, now);
@@ -79,7 +79,7 @@ fn what_was_missed_or_failed_is_taken_up_by_the_next_window() {
     assert!(due >= at(71 * DAY_MS) && due < at(72 * DAY_MS));
     assert_eq!(secrets(&planner.plan(due, PLENTY, |_| 1)), [1]);
 
-    // A cron expression has its own days only.
+    // A cron schedule retries only on its own days.
     let schedule = Schedule::parse("cron(0 8 1 * ? *)", Some("2h")).unwrap();
     let window = schedule.open_window(at(0), Some(at(31 * DAY_MS + 9 * HOUR_MS)), at(31 * DAY_MS + 9 * HOUR_MS));
     assert_eq!(window.unwrap().start, at(59 * DAY_MS + 8 * HOUR_MS));
@@ -96,7 +96,7 @@ fn what_was_interrupted_goes_on_before_all_others_and_does_not_wait_for_room() {
     let bounds = |taken_up| Bounds { taken_up, ..PLENTY };
     assert_eq!(secrets(&planner.plan(at(1_000), bounds(0), |_| 100)), [200, 201]);
     assert!(planner.has_more(at(1_000), PLENTY, |_| 100));
-    // Then those that have waited longest.
+    // The longest-waiting rotations come next.
     assert_eq!(secrets(&planner.plan(at(1_000), bounds(2), |_| 100)), [99, 98]);
     assert_eq!(planner.plan(at(1_000), bounds(0), |_| 100), []);
     assert!(!planner.has_more(at(1_000), PLENTY, |_| 1));
@@ -118,7 +118,7 @@ fn no_kind_of_rotation_keeps_another_one_waiting() {
     for _ in 0..30 {
         let [task] = planner.plan(now, Bounds { taken_up: 1, ..PLENTY }, |_| 1_000)[..] else { panic!("one task") };
         begun.push(task.secret / 100);
-        // No rotation could begin its window now, so the secret is due again at once.
+        // The rotation could not start its window, so the secret is due again immediately.
         planner.finished(task.secret, now);
     }
     assert_eq!(begun, [2, 1, 0].repeat(10));
@@ -134,7 +134,7 @@ fn nothing_more_runs_at_once_than_may() {
     }
     let at_once = |rotator: &str| if rotator == "slow" { 3 } else { 50 };
     let first = planner.plan(at(1), TWENTY, at_once);
-    // A rotator that is busy does not stand in the way of another one.
+    // A busy rotator does not block another one.
     assert_eq!(secrets(&first), [0, 1, 2].into_iter().chain(80..97).collect::<Vec<_>>());
     assert_eq!(planner.plan(at(1), TWENTY, at_once), []);
     planner.set(80, None, at(1));
@@ -187,14 +187,14 @@ fn schedule() -> impl Strategy<Value = Schedule> {
     })
 }
 
-/// A thousand years from 1970.
+/// A time within a thousand years of 1970.
 fn moment() -> impl Strategy<Value = u64> {
     0..1_000 * 365 * DAY_MS
 }
 
 proptest! {
-    /// At any moment, the open window belongs to the schedule, has not ended, and began after the failure and the last
-    /// rotation.
+    /// At any time, the open window belongs to the schedule, has not closed, and starts after both the failure and the
+    /// last rotation.
     #[test]
     fn an_open_window_is_open_or_to_come(
         schedule in schedule(), counted_from in moment(), later in moment(), failed in proptest::option::of(moment()),
@@ -205,7 +205,7 @@ proptest! {
         prop_assert!(window.end > at(now) && window.start > at(counted_from));
         prop_assert!(failed.is_none_or(|failed| window.start > failed));
         prop_assert!(window.end.as_millis() - window.start.as_millis() <= DAY_MS);
-        // None that starts between is passed over.
+        // No window in between is skipped.
         let first = schedule.next_window(at(counted_from)).unwrap();
         prop_assert!(window.start >= first.start);
         if window.start > first.start {
@@ -214,8 +214,8 @@ proptest! {
         }
     }
 
-    /// Through years of successes, failures and pauses of the whole cluster, each window sees one rotation at most,
-    /// and a secret that is looked after is never left out.
+    /// Over years of successes, failures and cluster outages, each window has at most one rotation, and no secret is
+    /// skipped while the planner runs.
     #[test]
     fn every_window_has_its_rotation(
         schedule in schedule(), start in moment(), steps in proptest::collection::vec((any::<bool>(), 0..40_u64), 1..60),
@@ -230,7 +230,7 @@ proptest! {
         let (mut entry, mut now, mut last) = (known, at(start), None::<Window>);
         planner.set(7, Some(entry.clone()), now);
         for (succeeds, pause_days) in steps {
-            // The clock skips some days, and then goes on until a secret is due.
+            // The clock skips some days, then advances until a secret is due.
             now = at(now.as_millis() + pause_days * DAY_MS);
             let mut tasks = planner.plan(now, PLENTY, |_| 1);
             for _ in 0..3 {

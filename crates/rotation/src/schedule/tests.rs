@@ -3,9 +3,9 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Years of a calendar that a schedule is followed through.
+/// Number of years over which a schedule is checked.
 const YEARS: i64 = 1_000;
-/// Windows that are looked at of one schedule.
+/// Number of windows checked per schedule.
 const WINDOWS: usize = 3_000;
 
 fn at(day: Date, hour: u64) -> Timestamp {
@@ -13,7 +13,7 @@ fn at(day: Date, hour: u64) -> Timestamp {
     Timestamp::from_millis((u64::try_from(days).unwrap() * 24 + hour) * MS_PER_HOUR)
 }
 
-/// A moment as `2024-02-29 07`.
+/// Formats a time as `2024-02-29 07`.
 fn shown(at: Timestamp) -> String {
     let day = date(1970, 1, 1).checked_add(jiff::Span::new().days(i64::try_from(day_of(at)).unwrap())).unwrap();
     format!("{day} {:02}", hour_of(at) % 24)
@@ -59,7 +59,7 @@ fn cron_knows_ends_of_months_and_leap_days() {
     let start = at(date(2023, 1, 31), 0);
     windows("cron(0 0 L * ? *)", None, start, &[("2023-02-28 00", 24), ("2023-03-31 00", 24), ("2023-04-30 00", 24)]);
     windows("cron(0 5 29 2 ? *)", None, start, &[("2024-02-29 05", 19), ("2028-02-29 05", 19)]);
-    // 2100 has no such day.
+    // 2100 is not a leap year.
     windows("cron(0 5 29 FEB ? *)", None, at(date(2096, 3, 1), 0), &[("2104-02-29 05", 19)]);
     windows("cron(0 0 31 * ? *)", None, start, &[("2023-03-31 00", 24), ("2023-05-31 00", 24)]);
     windows("cron(0 23 31 12 ? *)", None, start, &[("2023-12-31 23", 1), ("2024-12-31 23", 1)]);
@@ -250,7 +250,7 @@ fn expression() -> impl Strategy<Value = String> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
 
-    /// Windows of a schedule, from one to the next, up to a thousand years.
+    /// Follows a schedule from window to window for up to a thousand years.
     #[test]
     fn windows_come_one_after_the_other_each_inside_its_day(
         expression in expression(), hours in prop::option::of(1..=24_u64), start in 0..100_000_000_000_000_u64,
@@ -266,7 +266,7 @@ proptest! {
         let start = Timestamp::from_millis(start);
         let end = start.plus_days(u32::try_from(YEARS * 366).unwrap());
         let mut last = Window { start, end: start };
-        // Every window for a while, and then leaps over the rest of the years.
+        // Check consecutive windows at first, then skip through the remaining years.
         for number in 0..WINDOWS {
             let window = schedule.next_window(last.start).unwrap();
             prop_assert!(window.start >= last.end && window.start > last.start, "{expression}: {last:?} {window:?}");
@@ -289,7 +289,7 @@ proptest! {
         }
     }
 
-    /// Held against a look at every hour, of what the fields say by themselves.
+    /// Compares with a brute-force scan of every hour.
     #[test]
     fn no_matching_hour_is_passed_over(
         first in 0..24_u64, of_month in 1..=31_u64, months in prop::collection::btree_set(1..=12_i8, 1..4),

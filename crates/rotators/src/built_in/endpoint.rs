@@ -1,9 +1,9 @@
-//! A server by its name and port: one of those that a secret names.
+//! The host and port of a database server named in a secret.
 
-/// Members of a replica set, as of MongoDB. So many servers are tried at most.
+/// MongoDB's limit on replica set members. At most this many servers are tried.
 pub(super) const MOST_MEMBERS: usize = 50;
 
-/// A server to log in at.
+/// A standalone database server or a replica set member.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Member {
     pub(super) host: String,
@@ -11,12 +11,12 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// DNS knows no case.
+    /// Lowercases the host, because DNS names are case-insensitive.
     pub(super) fn new(host: &str, port: u16) -> Self {
         Self { host: host.to_ascii_lowercase(), port }
     }
 
-    /// Reads `HOST` or `HOST:PORT`. An address of IPv6 stands in brackets.
+    /// Parses `HOST` or `HOST:PORT`. An IPv6 address goes in brackets.
     pub(super) fn parse(text: &str, default_port: u16) -> Option<Self> {
         let (host, port) = match text.rsplit_once(':') {
             Some((host, port)) if !host.contains(':') || host.ends_with(']') => (host, port.parse().ok()?),

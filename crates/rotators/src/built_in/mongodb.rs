@@ -1,15 +1,15 @@
-//! MongoDB, and DocumentDB, which speaks its protocol.
+//! The rotator for MongoDB and the wire-compatible DocumentDB.
 //!
-//! Neither ends a session in which nothing is said. So nothing is sent in one, by the clock that goes on while a
-//! process is paused, once [`SESSION_IDLE_LIMIT`] has passed since this node was asked whether it leads.
+//! Neither server closes idle sessions. The rotator therefore stops sending once [`SESSION_IDLE_LIMIT`] has passed
+//! since its leadership check, measured on a clock that keeps running while the process is paused.
 //!
-//! Users are changed on the primary of a replica set. The driver would look for it by itself, at whatever addresses a
-//! server names. So each connection is to one member, which says whether it is the primary; the rotator goes on to
-//! another one only if it may connect there.
+//! Users are changed on the replica set's primary. The driver's own discovery would connect to any address that a
+//! server names, so each connection goes directly to one member. If that member is not the primary, the rotator follows
+//! its referral only to an allowed address.
 //!
-//! Logins are by SCRAM, which shows the password to nobody. A new password is sent in the clear only over a connection
-//! that others cannot read. Otherwise it is sent as the digest that SCRAM-SHA-1 begins with; the user has no
-//! SCRAM-SHA-256 then.
+//! Logins use SCRAM, which does not reveal the password. A new password is sent in cleartext only over a secure
+//! connection. Otherwise the rotator sends the SCRAM-SHA-1 password digest, which leaves the user without SCRAM-SHA-256
+//! credentials.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -28,18 +28,16 @@ use crate::relay::{Protocol, Relay, Way};
 use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 
-/// The database of users whose secret names none.
+/// The default authentication database.
 const USERS: &str = "admin";
-/// MongoDB itself has no bound.
+/// MongoDB itself has no limit.
 const LONGEST_USER: usize = 255;
-/// The port of servers that name none.
 const PORT: u16 = 27_017;
-/// The codes of servers that do not know a field of a command: DocumentDB has no restrictions of users.
+/// Error codes for an unknown command field. DocumentDB does not support authentication restrictions.
 const UNKNOWN_FIELD: [i32; 3] = [9, 303, 40_415];
-/// A word in the driver's refusal of servers that are too old or too new for it.
+/// A fragment of the driver's error for a server that is too old or too new.
 const OTHER_VERSION: &str = "wire version";
 
-/// MongoDB.
 #[derive(Debug)]
 pub(crate) struct MongoDb;
 
@@ -53,7 +51,7 @@ impl Server for MongoDb {
         PORT
     }
 
-    /// Several hosts are separated by commas, each with a port of its own if it has one.
+    /// Parses a comma-separated list of hosts, each with an optional port.
     fn members(login: &Login) -> Result<Vec<Member>, Failure> {
         if login.host().contains("://") {
             return Err(Failure::new(
@@ -90,7 +88,7 @@ impl Server for MongoDb {
             .source(Self::users_of(login).to_owned())
             .build();
         let client = connected(&relay, Some(credential)).map_err(|error| denied(&error))?;
-        // The driver logs in when there is something to say.
+        // The driver authenticates lazily, on the first command.
         let greeting = client.database(Self::users_of(login)).run_command(greeting()).await;
         let greeting = match greeting {
             Ok(greeting) => greeting,
@@ -100,11 +98,11 @@ impl Server for MongoDb {
     }
 }
 
-/// A client of the server behind the relay.
+/// Creates a client that connects through the relay.
 fn connected(relay: &Relay, credential: Option<Credential>) -> Result<Client, Error> {
     let mut options = ClientOptions::builder()
         .hosts(vec![ServerAddress::Unix { path: relay.socket() }])
-        // The driver would otherwise go on to the other members of a replica set.
+        // Keep the driver from discovering other replica set members.
         .direct_connection(true)
         .app_name("conclave".to_owned())
         .connect_timeout(CONNECT_TIMEOUT)
@@ -117,7 +115,7 @@ fn connected(relay: &Relay, credential: Option<Credential>) -> Result<Client, Er
     Client::with_options(options)
 }
 
-/// The question for the state of a server, in the form that all versions and DocumentDB know.
+/// Returns the server status command, in the form that all versions and DocumentDB support.
 fn greeting() -> Document {
     doc! {"isMaster": 1}
 }
@@ -130,8 +128,8 @@ fn elsewhere(greeting: &Document) -> Denied {
     Denied::Elsewhere(greeting.get_str("primary").ok().and_then(|primary| Member::parse(primary, PORT)))
 }
 
-/// A refused login, unless the server is not the primary: such a member may not know the newest password yet. It tells
-/// its state to clients that have not logged in.
+/// Turns a rejected login into a referral if the server is not the primary, because a secondary may not have the newest
+/// password yet. The status command needs no authentication.
 async fn refused_by(relay: &Relay, denied: Denied) -> Denied {
     if matches!(denied, Denied::Refused(_))
         && let Ok(client) = connected(relay, None)
@@ -153,8 +151,8 @@ fn denied(error: &Error) -> Denied {
     }
 }
 
-/// An error of the server may repeat a command, and one of the driver describes the whole server. So only a part is
-/// told.
+/// Converts a driver error, keeping only safe details. Server errors can echo the command, and driver errors describe
+/// the whole server.
 fn failure(what: &str, error: &Error) -> Failure {
     match &*error.kind {
         ErrorKind::Command(said) => Failure::new(format_args!("{what}: error {} ({})", said.code, said.code_name)),
@@ -166,7 +164,6 @@ fn failure(what: &str, error: &Error) -> Failure {
     }
 }
 
-/// A session with a logged-in user.
 pub(crate) struct MongoDbSession {
     client: Client,
     relay: Relay,
@@ -175,7 +172,7 @@ pub(crate) struct MongoDbSession {
 impl Session for MongoDbSession {
     async fn try_out(self, query: Option<&str>) -> Result<(), Failure> {
         let Some(query) = query else {
-            // The login has asked already, and a server that was asked before is asked again.
+            // The login has already run a command, but check the server again.
             let asked = self.client.database(USERS).run_command(doc! {"ping": 1}).await;
             return asked.map(drop).map_err(|error| failure("a query failed", &error));
         };
@@ -204,7 +201,7 @@ impl Session for MongoDbSession {
     }
 }
 
-/// The roles of a user, and the addresses to which its logins are bound.
+/// A user's roles and authentication restrictions.
 #[derive(Default)]
 struct Rights {
     roles: Array,
@@ -219,8 +216,8 @@ impl Rights {
         Ok(Self { roles: roles.clone(), restrictions })
     }
 
-    /// The members of a command that gives these rights to a user with others. What a user has already may take a right
-    /// that the master lacks.
+    /// Returns the command fields that change a user's privileges from `present` to these. Unchanged fields are
+    /// omitted, because setting them may require a privilege that the master user lacks.
     fn differing_from(&self, present: &Self) -> Document {
         let is_same = |one: &Array, other: &Array| one.len() == other.len() && one.iter().all(|of| other.contains(of));
         let mut changes = Document::new();
@@ -239,7 +236,7 @@ impl MongoDbSession {
         self.client.database(MongoDb::users_of(login))
     }
 
-    /// Carries out a command that gives a user its password.
+    /// Runs a command that sets a user's password.
     async fn change(&self, login: &Login, mut command: Document, store: &dyn Store) -> Result<(), Failure> {
         if self.relay.may_see_passwords() {
             command.insert("pwd", login.password());
@@ -248,7 +245,7 @@ impl MongoDbSession {
         }
         let limit = i64::try_from(STATEMENT_LIMIT.as_millis()).unwrap_or(i64::MAX);
         command.insert("maxTimeMS", limit);
-        // Otherwise the next primary might know the old password only.
+        // Otherwise a failover could bring back the old password.
         command.insert("writeConcern", doc! {"w": "majority", "wtimeout": limit});
         let asked = Instant::now();
         store.must_lead().await?;
@@ -261,7 +258,7 @@ impl MongoDbSession {
         Ok(())
     }
 
-    /// The rights of a user; `None` if there is no such user.
+    /// Returns a user's privileges, or `None` if the user does not exist.
     async fn rights(&self, login: &Login) -> Result<Option<Rights>, Failure> {
         let user = doc! {"user": login.user(), "db": MongoDb::users_of(login)};
         let whole = doc! {"usersInfo": &user, "showAuthenticationRestrictions": true};
@@ -279,7 +276,7 @@ impl MongoDbSession {
     }
 }
 
-/// The digest that stands for a password in MongoDB's SCRAM-SHA-1.
+/// Returns the password digest that MongoDB's SCRAM-SHA-1 uses.
 fn digest(login: &Login) -> String {
     hex::encode(Md5::digest(format!("{}:mongo:{}", login.user(), login.password())))
 }

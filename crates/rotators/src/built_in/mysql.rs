@@ -1,11 +1,11 @@
-//! MySQL and MariaDB.
+//! The rotator for MySQL and MariaDB.
 //!
-//! Their changes of users cannot be taken back together. So an alternate is made with a random password, then gets its
-//! rights and settings (`mysql/settings.rs`), and gets its own password last: a client that can log in as the alternate
-//! has all its rights. One that cannot have them all is dropped again.
+//! Account changes are not transactional. An alternate user is therefore created with a random password, then receives
+//! its privileges and settings, and gets its real password last. Any client that can log in as the alternate has all
+//! its privileges. A new alternate that cannot receive them all is dropped again.
 //!
-//! A statement has the new password in it. Where others may read it on its way, its place takes the hash that the
-//! server keeps; MySQL's users cannot give that to themselves, so there nothing is changed.
+//! The statements contain the new password. On an insecure connection, the rotator sends the password hash instead.
+//! MySQL users cannot set their own hash, so in that case nothing is changed.
 
 mod auth_method;
 mod errors;
@@ -33,15 +33,14 @@ use errors::{EXPIRED, WANTS_CURRENT_PASSWORD, failure, told};
 use quoting::{account, hash, literal};
 use settings::{Settings, common_host};
 
-/// The reason why a password is not changed where others could read the statement and the server knows no hash.
+/// The error for an insecure connection on which the server does not accept a password hash.
 const SHOWS_NEW_PASSWORD: &str = "MySQL takes the user's new password only as it is, and others may read it on this \
                                   connection: let the server have TLS with a certificate that --rotator-ca verifies, \
                                   or choose --tls-mode require";
 
-/// Rows of an answer: a user has one for each grant.
+/// Maximum number of rows in a result. A user has one row per grant.
 const MOST_ROWS: usize = 10_000;
 
-/// MySQL and MariaDB.
 #[derive(Debug)]
 pub(crate) struct MySql;
 
@@ -64,7 +63,7 @@ impl Server for MySql {
     }
 
     async fn log_in(&self, address: SocketAddr, tls: &Tls, login: &Login) -> Result<MySqlSession, Denied> {
-        // In this mode literals and names are quoted in one way, whatever the server is set to.
+        // An empty `sql_mode` makes quoting independent of the server's configuration.
         let limits = format!(
             "SET SESSION sql_mode = '', wait_timeout = {}, lock_wait_timeout = {}",
             SESSION_IDLE_LIMIT.as_secs(),
@@ -80,11 +79,11 @@ impl Server for MySql {
             .socket(Some(relay.socket().display().to_string()))
             .user(Some(login.user()))
             .pass(Some(login.password()))
-            // Or it would leave for the server's own Unix socket.
+            // Otherwise the driver would switch to the server's own Unix socket.
             .prefer_socket(false)
             .stmt_cache_size(0)
             .max_allowed_packet(Some(ANSWER_BYTES))
-            // Of the client: nothing is kept for later.
+            // This is the client-side setting. Connections are not kept for reuse.
             .wait_timeout(Some(usize::try_from(SESSION_IDLE_LIMIT.as_secs()).unwrap_or(1)))
             .setup(vec![limits]);
         let connected = timeout(CONNECT_TIMEOUT, Conn::new(options)).await;
@@ -95,7 +94,7 @@ impl Server for MySql {
             }
             Err(Error::Server(said)) => Err(Denied::Refused(told(&said))),
             Err(error) => Err(match relay.refusal() {
-                // MySQL asks for a random method if it does not know the user.
+                // MySQL requests a random authentication plugin for an unknown user.
                 Some((ErrorKind::PermissionDenied, refusal)) => Denied::Refused(refusal),
                 Some((_, refusal)) => Denied::Failed(Failure::new(format_args!("no login: {refusal}"))),
                 None => Denied::Failed(failure("no login", &error)),
@@ -104,11 +103,9 @@ impl Server for MySql {
     }
 }
 
-/// A session with a logged-in user.
 pub(crate) struct MySqlSession {
     connection: Conn,
     relay: Relay,
-    /// The password of this login.
     password: Zeroizing<String>,
 }
 
@@ -125,7 +122,7 @@ impl Session for MySqlSession {
         let tried = timeout(TEST_LIMIT, async {
             self.connection.query_drop(format!("SET SESSION sql_select_limit = 1, {limit}")).await?;
             self.connection.query_drop("START TRANSACTION READ ONLY").await?;
-            // A prepared statement is a single one: a second one could end the transaction, and write.
+            // A prepared statement cannot contain a second statement, which could end the transaction and write.
             self.connection.exec_drop(query, ()).await
         });
         tried
@@ -143,7 +140,7 @@ impl Session for MySqlSession {
         };
         let change = format!("SET PASSWORD = {password}");
         match self.try_to_change(&change, store).await? {
-            // MariaDB does not ask for it. A server that must not see passwords may only pretend to be one.
+            // MariaDB never asks for the current password, but an untrusted server could be posing as MariaDB.
             Err(Error::Server(said)) if said.code == WANTS_CURRENT_PASSWORD && self.relay.may_see_passwords() => {
                 let proved = format!("{change} REPLACE {}", literal(&self.password));
                 self.change(&proved, store).await
@@ -162,12 +159,12 @@ impl Session for MySqlSession {
         if is_new {
             let nobodys = new_password::<MySql>(store).await?;
             let nobodys = method.identified(str::from_utf8(nobodys.expose_secret()).map_err(Failure::new)?);
-            // Another node may have made it meanwhile.
+            // Another node may have created it concurrently.
             self.change(&format!("CREATE USER IF NOT EXISTS {alternate} {nobodys}"), store).await?;
         }
         let given = self.give(&wanted, &alternate, store).await;
         if given.is_err() && is_new {
-            // If that fails too, the account stays, with a password that nobody knows.
+            // If this fails too, the account remains, with a password that nobody knows.
             let _dropped = self.change(&format!("DROP USER {alternate}"), store).await;
         }
         given?;
@@ -176,23 +173,23 @@ impl Session for MySqlSession {
 }
 
 impl MySqlSession {
-    /// MariaDB hashes passwords in a function that MySQL no longer has, and lets users set their own hashes.
+    /// Detects MariaDB, which has a `PASSWORD()` function that MySQL removed, and lets users set their own hashes.
     async fn is_mariadb(&mut self) -> Result<bool, Failure> {
         let version: Result<Option<String>, _> = self.connection.query_first("SELECT VERSION()").await;
         match version {
             Ok(version) => Ok(version.is_some_and(|version| version.contains("MariaDB"))),
-            // MySQL lets no user with an expired password come so far. MariaDB does, for a change of the password only.
+            // MySQL rejects an expired password at login. MariaDB admits the user, but only to change the password.
             Err(Error::Server(said)) if said.code == EXPIRED => Ok(true),
             Err(error) => Err(failure("a query failed", &error)),
         }
     }
 
-    /// The hosts of the accounts with this name. MariaDB's roles are accounts without a host.
+    /// Returns the hosts of all accounts with this user name. Skips MariaDB roles, which are accounts without a host.
     async fn hosts(&mut self, user: &str) -> Result<Vec<String>, Failure> {
         self.column(&format!("SELECT Host FROM mysql.user WHERE User = {} AND Host <> ''", literal(user))).await
     }
 
-    /// The method by which the alternate of an account gets its password.
+    /// Chooses how to set the password of an account's alternate.
     async fn method(&mut self, user: &str, host: &str) -> Result<Method, Failure> {
         match (self.relay.may_see_passwords(), self.is_mariadb().await?) {
             (true, true) => Ok(Method::MariaDb),
@@ -211,14 +208,14 @@ impl MySqlSession {
         }
     }
 
-    /// The settings of an account, for the account `to`.
+    /// Reads the settings of the account `of`, rewritten for the account `to`.
     async fn settings(&mut self, of: &str, to: &str) -> Result<Settings, Failure> {
         let grants = self.column(&format!("SHOW GRANTS FOR {of}")).await?;
         let created = self.column(&format!("SHOW CREATE USER {of}")).await?.concat();
         Settings::read(&grants, &created, to)
     }
 
-    /// Gives an account these settings.
+    /// Applies settings to an account.
     async fn give(&mut self, wanted: &Settings, to: &str, store: &dyn Store) -> Result<(), Failure> {
         let has = self.settings(to, to).await?;
         if has.are_locked() {

@@ -1,7 +1,7 @@
-//! PostgreSQL, and what speaks its protocol.
+//! The rotator for PostgreSQL and wire-compatible databases.
 //!
-//! A password is sent as the hash that the server keeps. So it stands in no log of statements, and an attacker who
-//! listens to a connection without TLS cannot read it.
+//! A new password is sent as the hash that the server stores, so it appears neither in statement logs nor on a
+//! connection without TLS.
 
 mod alternating_users;
 mod auth_guard;
@@ -28,17 +28,16 @@ use crate::tls::Tls;
 use crate::{SESSION_IDLE_LIMIT, STATEMENT_LIMIT};
 use auth_guard::{Connector, Guard};
 
-/// Longest time of a session: a few statements, each of which has its own limit.
+/// Maximum session lifetime. A session runs a few statements, each with its own timeout.
 const SESSION_LIMIT: Duration = Duration::from_secs(60);
-/// PostgreSQL cuts longer names off, without an error.
+/// PostgreSQL silently truncates longer names.
 const LONGEST_USER: usize = 63;
-/// The file of the rules by which a server lets clients in, as its messages name it in any language.
+/// The client authentication file. Server messages contain this name in every locale.
 const RULES: &str = "pg_hba.conf";
-/// The rights of a master user.
+/// The privileges that a master user needs.
 const NEEDS_ADMIN: &str = "the master user needs CREATEROLE and, from PostgreSQL 16 on, the admin option on both users: \
                            GRANT \"NAME\" TO \"MASTER\" WITH ADMIN OPTION, INHERIT FALSE, SET FALSE";
 
-/// PostgreSQL.
 #[derive(Debug)]
 pub(crate) struct Postgres;
 
@@ -63,7 +62,7 @@ impl Server for Postgres {
         config.user(login.user()).password(login.password()).dbname(database).application_name("conclave");
         config.ssl_mode(match tls.mode {
             TlsMode::Disable => SslMode::Disable,
-            // The driver goes on without TLS when the server says that it has none, and after no other failure.
+            // The driver falls back to plaintext only if the server declines TLS, not after any other failure.
             TlsMode::Prefer => SslMode::Prefer,
             TlsMode::Require | TlsMode::VerifyCa | TlsMode::VerifyFull => SslMode::Require,
         });
@@ -78,7 +77,8 @@ impl Server for Postgres {
         let Ok(tls) = MakeTlsConnect::<Metered>::make_tls_connect(&mut MakeRustlsConnect::new(client), login.host());
         let connected = timeout(CONNECT_TIMEOUT, config.connect_raw(socket, Connector { tls, acquaintance })).await;
         let (client, connection) = connected.map_err(|error| unreachable(&error))?.map_err(|error| denied(&error))?;
-        // The task ends with the client, whose last message a server may never take.
+        // The task ends when the client is dropped, but needs a timeout because the server may never read the final
+        // message.
         tokio::spawn(timeout(SESSION_LIMIT, connection));
         Ok(PostgresSession { client, redshift })
     }
@@ -101,8 +101,8 @@ fn denied(error: &Error) -> Denied {
     })
 }
 
-/// The part of an error that may be told. Its text names users, and a caller who may see why a rotation fails need not
-/// know them.
+/// Describes an error without the server's message. That message names users, which callers who can see a rotation
+/// failure must not learn.
 fn told(error: &DbError) -> String {
     format!("the server answers SQLSTATE {}", error.code().code())
 }
@@ -114,7 +114,6 @@ fn failure(what: &str, error: &Error) -> Failure {
     }
 }
 
-/// A session with a logged-in user.
 pub(crate) struct PostgresSession {
     client: Client,
     redshift: bool,
@@ -131,11 +130,11 @@ impl Session for PostgresSession {
                 .map_err(|error| failure("a query failed", &error));
         };
         let begin = format!("BEGIN READ ONLY; SET LOCAL statement_timeout = {}", STATEMENT_LIMIT.as_millis());
-        // A cursor asks for one row, however many there are.
+        // A cursor fetches only one row, however large the result is.
         let cursor = format!("DECLARE test NO SCROLL CURSOR FOR {}", query.trim_end().trim_end_matches(';'));
         let tried = timeout(TEST_LIMIT, async {
             self.client.batch_execute(&begin).await?;
-            // This takes a single statement: a second one could end the transaction, and write.
+            // This call accepts only one statement. A second one could end the transaction and write.
             self.client.query_typed(&cursor, &[]).await?;
             self.client.batch_execute("FETCH 1 FROM test; ROLLBACK").await
         })
@@ -169,13 +168,13 @@ fn with_password(user: &Login, hash: &str) -> String {
 }
 
 impl PostgresSession {
-    /// The password as the server would keep it.
+    /// Hashes the password as the server would store it.
     async fn hash(&self, login: &Login) -> Result<String, Failure> {
         let md5 = || password::md5(login.password().as_bytes(), login.user());
         if self.redshift {
             return Ok(md5());
         }
-        // Servers before version 16 do not know the second setting.
+        // `scram_iterations` does not exist before PostgreSQL 16.
         let settings = "SELECT pg_catalog.current_setting('password_encryption'), \
                         pg_catalog.current_setting('scram_iterations', true)";
         let settings = self.rows(settings).await?;
@@ -186,11 +185,11 @@ impl PostgresSession {
         scram::verifier(login.password(), setting(1).parse().unwrap_or(scram::ITERATIONS))
     }
 
-    /// Begins a transaction that the server ends when nothing comes. This limit is older than the one of whole
-    /// sessions, `idle_session_timeout`, and stays with the transaction if a pooler passes the session on to another
-    /// client.
+    /// Begins a transaction that the server aborts when it is idle. `idle_in_transaction_session_timeout` is supported
+    /// by older servers than `idle_session_timeout`, and a transaction-local setting does not leak when a pooler hands
+    /// the session to another client.
     ///
-    /// Without a search path, no function or operator that a user has made is called with the master's rights.
+    /// The empty search path keeps user-defined functions and operators from running with the master's privileges.
     async fn begin(&self) -> Result<(), Failure> {
         let (idle, statement) = (SESSION_IDLE_LIMIT.as_millis(), STATEMENT_LIMIT.as_millis());
         let mut begin = format!("BEGIN; SET LOCAL statement_timeout = {statement}");
@@ -221,12 +220,12 @@ impl PostgresSession {
     }
 }
 
-/// A column of a row; `None` for NULL.
+/// Returns a column's value, or `None` for NULL.
 fn text(row: &SimpleQueryRow, column: usize) -> Option<&str> {
     row.try_get(column).ok().flatten()
 }
 
-/// A failed change, with the rights that it takes if one is missing.
+/// Converts an error, and lists the required privileges if one is missing.
 fn refusal(what: &str, error: &Error) -> Failure {
     let failure = failure(what, error);
     if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) {

@@ -1,4 +1,4 @@
-//! The value of a database's secret: JSON in the form that AWS gives it.
+//! The value of a database secret, in AWS's JSON format.
 
 use std::fmt;
 
@@ -9,26 +9,24 @@ use zeroize::Zeroize;
 
 use super::{Member, Server};
 
-/// Members that each one has.
 const NEEDED: [&str; 4] = ["engine", "host", "username", "password"];
 
-/// The member with the test query.
 const TEST_QUERY: &str = "testquery";
-/// Bytes of a test query.
+/// Maximum size of a test query.
 const TEST_QUERY_BYTES: usize = 4 << 10;
-/// Bytes of a password that cannot be an ordinary word of a query.
+/// A password at least this long is unlikely to appear in a query by coincidence.
 const QUOTED_PASSWORD_BYTES: usize = 8;
 
 const NO_MODE: &str = "the value's \"sslmode\" is none of disable, prefer, require, verify-ca and verify-full";
 
-/// A user of a database, with its password. Members that are not known here are kept.
+/// Database credentials. Unknown JSON fields are preserved.
 pub(crate) struct Login(Map<String, Value>);
 
 impl Login {
-    /// Reads a value.
+    /// Parses a secret value.
     ///
     /// # Errors
-    /// When something is missing. What stands there is never repeated.
+    /// Fails if a field is missing or invalid. The message never quotes the value.
     pub(super) fn parse(value: &Plaintext) -> Result<Self, Failure> {
         let Ok(Value::Object(members)) = serde_json::from_slice(value.expose_secret()) else {
             return Err(Failure::new("the value is no JSON object"));
@@ -37,7 +35,7 @@ impl Login {
         if let Some(missing) = NEEDED.into_iter().find(|name| login.text(name).is_empty()) {
             return Err(Failure::new(format_args!("the value has no {missing:?}")));
         }
-        // Protocols end a name there, and would go on with another one than was checked.
+        // Wire protocols terminate strings at NUL, so the name used would differ from the name checked.
         if login.0.values().any(|value| value.as_str().is_some_and(|text| text.contains('\0'))) {
             return Err(Failure::new("the value has a zero byte"));
         }
@@ -53,7 +51,7 @@ impl Login {
         let fault = match self.0.get(TEST_QUERY) {
             None | Some(Value::Null) => return Ok(()),
             Some(Value::String(query)) if query.len() > TEST_QUERY_BYTES => "is too long",
-            // Servers write queries into their logs.
+            // Servers log queries.
             Some(Value::String(query)) if self.is_quoted_in(query) => "has the password in it",
             Some(Value::String(_)) => return Ok(()),
             Some(_) => "is no text",
@@ -61,7 +59,7 @@ impl Login {
         Err(Failure::new(format_args!("the value's {TEST_QUERY:?} {fault}")))
     }
 
-    /// The same with another user and password.
+    /// Serializes a copy with a different user and password.
     pub(super) fn with(&self, user: &str, password: &Plaintext) -> Result<Plaintext, Failure> {
         let password = str::from_utf8(password.expose_secret()).map_err(|_| Failure::new("the password is no text"))?;
         let mut changed = Self(self.0.clone());
@@ -72,7 +70,8 @@ impl Login {
         serde_json::to_vec(&changed.0).map(Plaintext::new).map_err(|_| Failure::new("the value cannot be written"))
     }
 
-    /// Returns whether a text holds the password, which a word of a few letters does not give away.
+    /// Returns whether `text` contains the password. Short passwords are ignored, because they can match by
+    /// coincidence.
     fn is_quoted_in(&self, text: &str) -> bool {
         self.password().len() >= QUOTED_PASSWORD_BYTES && text.contains(self.password())
     }
@@ -97,12 +96,12 @@ impl Login {
         self.text("password")
     }
 
-    /// The database to connect to, where one has to be named.
+    /// Returns the database to connect to, if the secret names one.
     pub(super) fn database(&self) -> Option<&str> {
         Some(self.text("dbname")).filter(|name| !name.is_empty())
     }
 
-    /// A number, or a text as some consoles write it.
+    /// Returns the port, which is a number or, as some consoles write it, a string.
     pub(super) fn port(&self) -> Option<u16> {
         let port = match self.0.get("port")? {
             Value::String(text) => text.parse().ok(),
@@ -111,23 +110,22 @@ impl Login {
         port.filter(|port| *port != 0)
     }
 
-    /// The query that shows whether the user has the rights that its application needs.
+    /// Returns the query that checks whether the user has the privileges that its application needs.
     pub(super) fn test_query(&self) -> Option<&str> {
         Some(self.text(TEST_QUERY)).filter(|query| !query.is_empty())
     }
 
-    /// The secret by whose rights the user's alternate is changed.
+    /// Returns the ARN of the master secret, whose credentials are used to change the alternate user.
     pub(super) fn master(&self) -> Option<&str> {
         Some(self.text("masterarn")).filter(|arn| !arn.is_empty())
     }
 
-    /// The TLS mode of the secret's value, if it names one: the stricter of `sslmode`, as PostgreSQL has it, and `ssl`,
-    /// as AWS has it.
+    /// Returns the TLS mode that the secret requests, if any: the stricter of PostgreSQL's `sslmode` and AWS's `ssl`.
     ///
     /// # Errors
-    /// For another mode than those of PostgreSQL's clients.
+    /// Fails if `sslmode` is not a mode that PostgreSQL clients support.
     pub(super) fn tls_mode(&self) -> Result<Option<TlsMode>, Failure> {
-        // For AWS's functions, other values are as good as none.
+        // AWS's functions ignore other values.
         let is_secure = match self.0.get("ssl") {
             Some(Value::Bool(is_secure)) => Some(*is_secure),
             Some(Value::String(text)) => text.to_ascii_lowercase().parse().ok(),
@@ -138,7 +136,7 @@ impl Login {
             None | Some(Value::Null) => None,
             Some(value) => match value.as_str().map(str::to_ascii_lowercase).as_deref() {
                 Some("") => None,
-                // `allow` begins without TLS, which is of no use here.
+                // `allow` tries plaintext first, which has no benefit here.
                 Some("allow") => Some(TlsMode::Prefer),
                 name => Some(name.and_then(TlsMode::named).ok_or_else(|| Failure::new(NO_MODE))?),
             },
@@ -146,12 +144,12 @@ impl Login {
         Ok(by_ssl.max(by_sslmode))
     }
 
-    /// Returns whether both are the same user with the same password.
+    /// Returns whether the user and password are equal.
     pub(super) fn is(&self, other: &Self) -> bool {
         self.user() == other.user() && self.password() == other.password()
     }
 
-    /// Returns whether both are users of one server, or of the same members of a replica set.
+    /// Returns whether both name the same server, or the same replica set members.
     pub(super) fn is_beside<S: Server>(&self, other: &Self) -> bool {
         let members = |login: &Self| {
             let mut members = S::members(login).ok()?;
@@ -162,7 +160,7 @@ impl Login {
         members(self).is_some_and(|own| Some(own) == members(other))
     }
 
-    /// The same at one server.
+    /// Returns a copy that points to one server.
     pub(super) fn at(&self, member: &Member) -> Self {
         let mut moved = self.0.clone();
         moved.insert("host".to_owned(), member.host.as_str().into());
@@ -201,7 +199,7 @@ mod tests {
         Login::parse(&Plaintext::new(value.to_string().into_bytes()))
     }
 
-    /// The table of `get_ssl_config` in AWS's functions.
+    /// Mirrors the table of `get_ssl_config` in AWS's functions.
     #[test]
     fn ssl_is_read_as_awss_functions_read_it() {
         for (ssl, mode) in [

@@ -1,7 +1,8 @@
-//! The protocol between a node and its child: frames of `length u32 | bytes`. The child gets a job, asks as often as it
-//! has to, and says at last what has become of it.
+//! The protocol between a node and its rotator child process. Frames are `length u32 | bytes`. The child receives a
+//! job, makes any number of requests, and finally reports the result.
 //!
-//! Numbers are little-endian, and texts `length u32 | UTF-8`. Both sides are of one program, so there is no version.
+//! Integers are little-endian, and strings are `length u32 | UTF-8`. Both sides are the same binary, so the protocol is
+//! not versioned.
 
 use std::io;
 use std::time::Duration;
@@ -13,21 +14,21 @@ use zeroize::Zeroizing;
 
 use crate::config::{Config, Database, Kind, Reach};
 
-/// Bytes of a question or an answer: a value and what stands around it.
+/// Maximum size of a request or response: a secret value plus overhead.
 pub(super) const FRAME_BYTES: usize = 2 * limits::SECRET_VALUE_BYTES;
-/// Bytes of a job. Its registration came in a request of at most a megabyte.
+/// Maximum size of a job. Its configuration arrived in a request of at most one megabyte.
 pub(super) const JOB_BYTES: usize = 4 << 20;
 
 type Frame = Zeroizing<Vec<u8>>;
 
-/// One step, and the registration by which it is carried out.
+/// A step and the rotator configuration to run it with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Job {
     pub(super) step: Step,
     pub(super) config: Config,
 }
 
-/// A request of the child to the store.
+/// A store request from the child.
 #[derive(Debug)]
 pub(super) enum Ask {
     Value(Which),
@@ -37,14 +38,14 @@ pub(super) enum Ask {
     MustLead,
 }
 
-/// A message of the child.
+/// A message from the child.
 #[derive(Debug)]
 pub(super) enum Said {
     Ask(Ask),
     Done(Result<(), Failure>),
 }
 
-/// An answer to the child.
+/// The parent's response to a store request.
 #[derive(Debug)]
 pub(super) enum Answer {
     Done,
@@ -132,7 +133,7 @@ impl Said {
             4 => Self::Ask(Ask::PutPending(Plaintext::copy_from(body))),
             5 if body.is_empty() => Self::Ask(Ask::MustLead),
             6 if body.is_empty() => Self::Done(Ok(())),
-            // The message is kept, shown and logged.
+            // Sanitize the message, because it is stored, displayed and logged.
             7 => Self::Done(Err(Failure::new(printable(shortened(&text()?))))),
             _ => return None,
         })
@@ -161,7 +162,7 @@ impl Answer {
     }
 }
 
-/// A frame that never grows: what it was copied out of would not be overwritten.
+/// Builds a frame at its final size. A reallocation would leave a copy that is not zeroized.
 fn frame(kind: u8, body: &[u8]) -> Frame {
     let mut frame = Zeroizing::new(Vec::with_capacity(1 + body.len()));
     frame.push(kind);
@@ -219,10 +220,10 @@ impl Reader<'_> {
     }
 }
 
-/// Reads a frame of at most so many bytes.
+/// Reads a frame of at most `most` bytes.
 ///
 /// # Errors
-/// An IO error, of kind `UnexpectedEof` at the end, or `InvalidData` for a longer one.
+/// Returns `UnexpectedEof` at the end of the input, and `InvalidData` for an oversized frame.
 pub(super) async fn read_frame(input: &mut (impl AsyncReadExt + Unpin), most: usize) -> io::Result<Frame> {
     let length = input.read_u32_le().await?;
     let bytes = usize::try_from(length).ok().filter(|bytes| *bytes <= most);
@@ -233,10 +234,10 @@ pub(super) async fn read_frame(input: &mut (impl AsyncReadExt + Unpin), most: us
     Ok(frame)
 }
 
-/// Writes a frame of at most so many bytes.
+/// Writes a frame of at most `most` bytes.
 ///
 /// # Errors
-/// An IO error, of kind `InvalidInput` for a longer one.
+/// Returns `InvalidInput` for an oversized frame.
 pub(super) async fn write_frame(
     output: &mut (impl AsyncWriteExt + Unpin),
     frame: &[u8],

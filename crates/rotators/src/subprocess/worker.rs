@@ -1,4 +1,4 @@
-//! The child: it carries out one step, and asks its parent for all that a rotator asks the store for.
+//! The rotator child process. It runs one step and forwards every store call to its parent.
 
 use std::io::{self, Write};
 use std::os::fd::AsFd;
@@ -14,14 +14,15 @@ use types::{Plaintext, SecretArn, VersionId};
 use super::protocol::{self, Answer, Ask, Job, Said};
 use crate::built_in;
 
-/// The exit status of a program that has panicked.
+/// The exit status after a panic.
 const PANICKED: i32 = 101;
-/// For what the drivers still have to say when a session is over.
+/// Time for the drivers to send their final messages after a session closes.
 const GOODBYE: Duration = Duration::from_millis(20);
 
-/// Carries out a step of a rotation over standard input and output, and answers when it is done.
+/// Runs one rotation step over standard input and output, and returns when it is done.
 ///
-/// The process is made undumpable first. It ends with the thread that has started it, and when its input does.
+/// The process first makes itself non-dumpable. It exits when the thread that spawned it does, or when its input
+/// closes.
 pub fn main() -> ExitCode {
     let Ok(runtime) = harden().and_then(|()| Builder::new_current_thread().enable_all().build()) else {
         return ExitCode::FAILURE;
@@ -31,11 +32,12 @@ pub fn main() -> ExitCode {
 
 fn harden() -> io::Result<()> {
     use rustix::process::{DumpableBehavior, Signal, set_dumpable_behavior, set_parent_process_death_signal};
-    // A driver that is busy does not see that its input has ended. A parent that has ended before this has closed it.
+    // A busy driver would not notice that its input has closed. If the parent died before this call, the input is
+    // already closed.
     set_parent_process_death_signal(Some(Signal::KILL))?;
-    // Nor does it leave a core then.
+    // This also disables core dumps.
     set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
-    // The panic message of a driver may quote the server, or have a password in it.
+    // A driver's panic message may quote the server or contain a password.
     std::panic::set_hook(Box::new(|panic| {
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
         let _nobody_listens = writeln!(io::stderr(), "a rotator has panicked at {place}");
@@ -53,7 +55,7 @@ async fn serve() -> io::Result<()> {
     let store = Parent { answers: Mutex::new(answers) };
     let done = match built_in::rotator(&job.config) {
         Ok(rotator) => {
-            // A built-in rotator knows its secret by what the store answers.
+            // The ARN and token are placeholders. A built-in rotator accesses its secret only through the store.
             let invocation = Invocation {
                 step: job.step,
                 secret: SecretArn::from_stored(""),
@@ -69,7 +71,8 @@ async fn serve() -> io::Result<()> {
     Ok(())
 }
 
-/// Passes answers on, and ends the process when its parent cannot be asked any more whether the node leads.
+/// Forwards the parent's responses. Exits the process when the parent is gone, because leadership can no longer be
+/// confirmed.
 async fn listen(mut input: Receiver, sender: mpsc::Sender<Answer>) {
     while let Ok(frame) = protocol::read_frame(&mut input, protocol::FRAME_BYTES).await {
         let Some(answer) = Answer::decode(&frame) else { break };
@@ -80,7 +83,7 @@ async fn listen(mut input: Receiver, sender: mpsc::Sender<Answer>) {
     std::process::exit(1)
 }
 
-/// Speaks to the parent, at once and in one piece: nothing else is to be done meanwhile.
+/// Writes a message to the parent. Blocking is fine, because there is nothing else to do meanwhile.
 fn say(said: &Said) -> io::Result<()> {
     let frame = said.encode();
     let length = u32::try_from(frame.len()).ok().filter(|_| frame.len() <= protocol::FRAME_BYTES);
@@ -91,7 +94,7 @@ fn say(said: &Said) -> io::Result<()> {
     output.flush()
 }
 
-/// The store, as the parent has it.
+/// A [`Store`] that forwards every call to the parent.
 struct Parent {
     answers: Mutex<mpsc::Receiver<Answer>>,
 }
@@ -99,7 +102,7 @@ struct Parent {
 impl Parent {
     async fn ask(&self, ask: Ask) -> Result<Answer, Failure> {
         let gone = || Failure::new("the node does not answer its rotator");
-        // One question at a time.
+        // Only one request may be in flight.
         let mut answers = self.answers.lock().await;
         say(&Said::Ask(ask)).map_err(|_| gone())?;
         match answers.recv().await.ok_or_else(gone)? {

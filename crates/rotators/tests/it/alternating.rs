@@ -1,5 +1,5 @@
-//! Two users that take turns under an application. Its rights come from a role, and it goes on with the tables that it
-//! has made before.
+//! Tests alternating users under a running application, which gets its privileges from a role and keeps using the
+//! tables that it created earlier.
 
 use testkit::Software;
 
@@ -12,7 +12,7 @@ async fn never_loses_access(software: Software) {
     let rotator = served.rotator();
     let secret = served.user("app", true).await;
     served.employ("app").await;
-    // The secret's own test needs the role too.
+    // The secret's test query needs the role too.
     let mut value = secret.value(1);
     value["testquery"] = match software {
         Software::MongoDb => "shop.orders1".into(),
@@ -23,7 +23,7 @@ async fn never_loses_access(software: Software) {
     application.outlives(rotations(), &*rotator).await;
     application.end().await;
 
-    // The last version and the one before are in force.
+    // Only the last two versions are valid.
     let (version, value) = secret.current();
     for dead in 1..version - 1 {
         assert!(!served.takes(&secret.value(dead)).await, "an old password is still taken");
@@ -56,7 +56,7 @@ async fn an_application_with_a_role_never_loses_access_to_mongodb() {
     never_loses_access(Software::MongoDb).await;
 }
 
-/// As AWS's function and former versions of this rotator have made alternates.
+/// Covers alternates created by AWS's function or by earlier versions of this rotator.
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn tables_that_the_next_user_could_not_use_are_found_before_it_has_to() {

@@ -1,4 +1,4 @@
-//! An application that has its rights from a role, and whose tables outlive the passwords that they were made with.
+//! A test application that gets its privileges from a role, and whose tables must stay usable across rotations.
 
 use std::error::Error;
 
@@ -19,7 +19,7 @@ use crate::mock_store::Secret;
 const HAS_FAILED: &str = "the application has failed";
 
 impl Served {
-    /// Gives a user the rights of the application, by a role.
+    /// Grants the application's role to a user.
     pub(crate) async fn employ(&self, user: &str) {
         let statements = match self.software {
             Software::Postgres => vec![
@@ -40,7 +40,7 @@ impl Served {
                 },
             ],
             Software::MongoDb => {
-                // A collection is made by the first document in it.
+                // Inserting the first document creates a collection.
                 let rights = doc! {"resource": {"db": "shop", "collection": ""}, "actions": ["find", "insert"]};
                 self.server.command(doc! {"createRole": "seller", "privileges": [rights], "roles": []}).await.unwrap();
                 self.server.command(doc! {"grantRolesToUser": user, "roles": ["seller"]}).await.unwrap();
@@ -53,16 +53,16 @@ impl Served {
     }
 }
 
-/// An application that logs in again and again with what its secret says. It fails if it is refused once.
+/// An application that repeatedly logs in with its secret's value. A single rejection fails the test.
 pub(crate) struct Application {
     secret: Secret,
-    /// The version that the last login was of, and the number of tables.
+    /// The secret version of the last login, and the number of tables.
     seen: watch::Receiver<(u32, usize)>,
     running: JoinHandle<()>,
 }
 
 impl Application {
-    /// Starts it, and waits until it has worked once.
+    /// Starts the application and waits for its first successful iteration.
     pub(crate) async fn start(secret: &Secret) -> Self {
         let (sender, seen) = watch::channel((0, 0));
         let running = tokio::spawn(run(secret.clone(), sender));
@@ -71,8 +71,8 @@ impl Application {
         application
     }
 
-    /// Rotates the secret so many times. After each, a second application that has not fetched the secret again works
-    /// too.
+    /// Rotates the secret `rotations` times. After each, checks that a second client with the previous value still
+    /// works.
     pub(crate) async fn outlives(&mut self, rotations: usize, rotator: &dyn Rotator) {
         for _ in 0..rotations {
             let (_, former) = self.secret.current();
@@ -83,29 +83,29 @@ impl Application {
         }
     }
 
-    /// Waits until it has worked with this version, and returns the number of its tables.
+    /// Waits until the application has used this version, and returns its number of tables.
     async fn has_used(&mut self, version: u32) -> usize {
         let (_, tables) = *self.seen.wait_for(|(seen, _)| *seen == version).await.expect(HAS_FAILED);
         tables
     }
 
-    /// Waits until a turn has succeeded that began after this call.
+    /// Waits for a successful iteration that started after this call.
     pub(crate) async fn goes_on(&mut self) {
         self.seen.mark_unchanged();
-        // The first turn to end may have begun before.
+        // The first iteration to finish may have started earlier.
         for _ in 0..2 {
             self.seen.changed().await.expect(HAS_FAILED);
         }
     }
 
-    /// Ends it after its last turn.
+    /// Stops the application after its current iteration.
     pub(crate) async fn end(self) {
         drop(self.seen);
         self.running.await.expect(HAS_FAILED);
     }
 }
 
-/// Makes a table for each version of the secret.
+/// Creates a table for each version of the secret.
 async fn run(secret: Secret, seen: watch::Sender<(u32, usize)>) {
     let (mut latest, mut tables) = (0, 0);
     while !seen.is_closed() {
@@ -119,7 +119,7 @@ async fn run(secret: Secret, seen: watch::Sender<(u32, usize)>) {
     }
 }
 
-/// Logs in, makes the last of so many tables if it is not there, and changes, fills and reads all of them.
+/// Logs in, creates the last of `tables` tables if needed, then alters, writes and reads all of them.
 pub(crate) async fn work(login: &Value, tables: usize) -> Result<(), Box<dyn Error + Send + Sync>> {
     match text(login, "engine") {
         "postgres" => {
@@ -153,10 +153,9 @@ fn statements(tables: usize) -> Vec<String> {
     statements
 }
 
-/// Uses the driver as applications do: it finds the primary among the members of a replica set, and tries once more
-/// when that has changed.
+/// Uses the driver as applications do: it discovers the replica set's primary, and retries once after a failover.
 async fn work_in_mongodb(login: &Value, tables: usize) -> mongodb::error::Result<()> {
-    // The members of a replica set have their ports beside their names.
+    // Replica set members carry their ports in the host list.
     let port = login["port"].as_u64().map(|port| format!(":{port}")).unwrap_or_default();
     let hosts = text(login, "host").split(',').map(|host| ServerAddress::parse(format!("{host}{port}")));
     let mut options = ClientOptions::builder().hosts(hosts.collect::<Result<Vec<_>, _>>()?).build();
@@ -172,7 +171,6 @@ async fn work_in_mongodb(login: &Value, tables: usize) -> mongodb::error::Result
     Ok(())
 }
 
-/// Logs in to MySQL or MariaDB.
 pub(crate) async fn connect_to_mysql(login: &Value) -> mysql_async::Result<Conn> {
     let options = OptsBuilder::default().ip_or_hostname(text(login, "host")).tcp_port(port(login));
     let options = options.prefer_socket(false).user(login["username"].as_str()).pass(login["password"].as_str());

@@ -1,4 +1,4 @@
-//! Functions and services that are called: their requests, and all the ways in which they fail.
+//! Tests the requests to Lambda functions and gRPC services, and their failure modes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -40,13 +40,14 @@ async fn call_within(rotator: &dyn Rotator, step: Step, timeout: Duration) -> Re
 /// Versions of the runtime interface emulator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Version {
-    /// 1.14, which answers nothing when the function's process has ended.
+    /// 1.14, which sends an empty response when the function's process has exited.
     Old,
-    /// 1.19, which reads the context of a client before it calls the function.
+    /// 1.19, which validates the client context before it invokes the function.
     New,
 }
 
-/// A server that takes one request after the other, passes each on, and answers with the result of `answer`.
+/// Starts a mock emulator that handles one request at a time, reports it to the test, and responds with the result of
+/// `answer`.
 async fn emulator(
     version: Version,
     answer: fn(&Value) -> Option<String>,
@@ -69,7 +70,7 @@ async fn emulator(
                     let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", body.len());
                     socket.write_all(format!("{head}{body}").as_bytes()).await.unwrap();
                 }
-                // The function hangs until the caller goes away.
+                // The function hangs until the caller disconnects.
                 None => assert_eq!(socket.read(&mut [0]).await.unwrap_or_default(), 0),
             }
         }
@@ -82,7 +83,7 @@ async fn read_request(socket: &mut TcpStream) -> (String, Value) {
     loop {
         socket.read_buf(&mut read).await.unwrap();
         let text = String::from_utf8_lossy(&read);
-        // The event is all that comes after the head, and complete as soon as it is JSON.
+        // The event is the request body, and is complete once it parses as JSON.
         if let Some((head, body)) = text.split_once("\r\n\r\n")
             && let Ok(event) = serde_json::from_str(body)
         {
@@ -105,11 +106,11 @@ async fn a_function_is_called_as_lambda_calls_it() {
         rotation_tokens.push(event.as_object_mut().unwrap().remove("RotationToken").unwrap());
         assert_eq!(event, json!({"Step": step, "SecretId": SECRET, "ClientRequestToken": TOKEN}));
     }
-    // botocore refuses others before it sends them.
+    // botocore rejects other lengths on the client side.
     assert!((36..=256).contains(&rotation_tokens[0].as_str().unwrap().len()));
     assert!(rotation_tokens.iter().all(|token| *token == rotation_tokens[0]));
 
-    // A server with many functions has each at its own path.
+    // A server with several functions has a path for each.
     let named = format!("{url}/2015-03-31/functions/rotate-db/invocations");
     call(&*rotators::rotator(&config(Kind::Lambda { url: named }), None).unwrap(), Step::TestSecret).await.unwrap();
     let (head, _) = requests.recv().await.unwrap();
@@ -138,7 +139,7 @@ async fn a_failure_under_the_emulator_is_one_although_it_answers_200() {
     }
     let hung = call_within(&*rotator, Step::FinishSecret, Duration::from_millis(200)).await.unwrap_err();
     assert!(hung.message.contains("no end after"), "{hung}");
-    // The rotator has room again.
+    // The rotator's permit has been released.
     assert!(call(&*rotator, Step::TestSecret).await.unwrap_err().message.contains("without an answer"));
 
     let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
@@ -147,7 +148,7 @@ async fn a_failure_under_the_emulator_is_one_although_it_answers_200() {
     assert!(failure.message.contains("cannot be reached"), "{failure}");
 }
 
-/// As functions in .NET do it whose handlers return nothing.
+/// .NET handlers without a return value behave like this.
 #[tokio::test]
 async fn a_function_that_returns_nothing_has_done_its_step_if_its_emulator_reports_dead_ones() {
     for version in [Version::New, Version::Old] {
@@ -162,13 +163,13 @@ async fn a_function_that_returns_nothing_has_done_its_step_if_its_emulator_repor
         }
         let failure = done.unwrap_err().message;
         assert!(failure.contains("without an answer") && failure.contains("1.19"), "{failure}");
-        // Other servers say in a header that a function has failed.
+        // Other servers report a failed function in a header.
         let named = format!("{url}/2015-03-31/functions/rotate-db/invocations");
         call(&*rotators::rotator(&config(Kind::Lambda { url: named }), None).unwrap(), Step::TestSecret).await.unwrap();
     }
 }
 
-/// A service that counts how many calls it has at once.
+/// A service that counts its concurrent calls.
 #[derive(Debug, Default)]
 struct Counting {
     now: AtomicUsize,

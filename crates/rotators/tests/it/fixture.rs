@@ -1,4 +1,4 @@
-//! A real server, a rotator for it, and users with their secrets.
+//! Test fixtures: a real database server, its rotator, and users with secrets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,16 +11,17 @@ use testkit::{DatabaseServer, Software};
 
 use crate::mock_store::{MASTER_SECRET, Secret};
 
-/// The process that rotators run in, as a node's own program is for it. Cargo builds examples with the tests.
+/// Returns the example binary that stands in for a node's own binary as the rotator process. Cargo builds examples
+/// along with the tests.
 pub(crate) fn helper() -> Helper {
     let tests = std::env::current_exe().unwrap();
-    // Beside cargo's `deps`, or beside this program where it was copied.
+    // Look next to Cargo's `deps` directory, or next to the test binary if it was copied.
     let mut programs = tests.ancestors().skip(1).take(2).map(|folder| folder.join("examples/rotator_helper"));
     let program = programs.find(|program| program.is_file());
     Helper { program: program.expect("cargo build -p rotators --examples"), arguments: Vec::new() }
 }
 
-/// A server that tests make users on.
+/// A database server on which tests create users.
 #[derive(Debug)]
 pub(crate) struct Served {
     pub(crate) server: DatabaseServer,
@@ -32,7 +33,7 @@ impl Served {
         Self { server: DatabaseServer::start(software).await.unwrap(), software }
     }
 
-    /// A rotator for any user at this address, over TLS with the server's authority.
+    /// Creates a rotator that may change any user on this server, over TLS with the server's CA.
     pub(crate) fn rotator(&self) -> Arc<dyn Rotator> {
         self.rotator_with(|_| {})
     }
@@ -59,13 +60,13 @@ impl Served {
         rotators::rotator(&config, Some(&helper())).unwrap()
     }
 
-    /// Makes a user with its secret; with `alternating`, one that takes turns.
+    /// Creates a user and its secret, optionally with the alternating-users strategy.
     pub(crate) async fn user(&self, name: &str, alternating: bool) -> Secret {
         self.server.create_user(name, "the first").await.unwrap();
         self.secret(name, alternating)
     }
 
-    /// The secret of a user whose password is `the first`.
+    /// Returns the secret of a user whose password is `the first`.
     pub(crate) fn secret(&self, name: &str, alternating: bool) -> Secret {
         let mut value = self.server.secret(name, "the first");
         value["owner"] = "a member that nobody knows".into();
@@ -79,7 +80,7 @@ impl Served {
         self.server.takes(value).await.unwrap()
     }
 
-    /// Returns whether the password of a login stands in the server's log. That of PostgreSQL has every statement.
+    /// Returns whether a login's password appears in the server log. PostgreSQL logs every statement.
     pub(crate) fn has_logged(&self, login: &Value) -> bool {
         self.server.log().unwrap().contains(login["password"].as_str().unwrap())
     }

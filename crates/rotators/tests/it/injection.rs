@@ -1,4 +1,4 @@
-//! Secrets whose writers mean harm, and names that would be code if they were not quoted.
+//! Tests with malicious secret values and SQL injection through user names.
 
 use rotation::Step;
 use rotators::{Config, Kind, Reach};
@@ -9,7 +9,7 @@ use testkit::databases::foreign_ca;
 use crate::fixture::Served;
 use crate::mock_store::{MASTER_SECRET, STEPS};
 
-/// Names that end a quote of every kind, and go on.
+/// Names that try to break out of every kind of quoting.
 const NAMES: [&str; 5] = [
     "a\"; DROP ROLE victim; --",
     "a'; DROP USER victim; -- ",
@@ -23,7 +23,7 @@ async fn names_are_only_names(software: Software) {
     let rotator = served.rotator();
     let victim = served.user("victim", false).await;
     for name in NAMES {
-        // Two users take turns, so it takes two rotations until both were changed.
+        // With alternating users, it takes two rotations to change both.
         for (name, alternating, rotations) in [(name.to_owned(), false, 1), (format!("{name}2"), true, 2)] {
             let secret = served.user(&name, alternating).await;
             for _ in 0..rotations {
@@ -58,7 +58,7 @@ fn reach(config: &mut Config) -> &mut Reach {
     reach
 }
 
-/// Each line is a value that an attacker writes as AWSPENDING, and the text of its refusal.
+/// Each case is a value that an attacker writes as AWSPENDING, with the expected error.
 async fn nobody_else_is_changed(software: Software) {
     let served = Served::start(software).await;
     let rotator = served.rotator_with(|config| reach(config).users = vec!["app*".to_owned(), "victim".to_owned()]);
@@ -85,7 +85,7 @@ async fn nobody_else_is_changed(software: Software) {
         let failure = secret.rotation(number).step(&*rotator, Step::SetSecret).await.unwrap_err();
         assert!(failure.message.contains(said), "{change}: {failure}");
         assert!(!failure.message.contains("chosen by"), "{failure}");
-        // The value's other members are not shown either to a caller who may see the progress of its rotation.
+        // The value's other fields must not leak to callers who can see the rotation status either.
         let written = change.as_object().unwrap().values().filter_map(Value::as_str);
         let mut written = written.filter(|text| text.len() > 4 && !said.contains(text));
         assert!(written.all(|text| !failure.message.contains(text)), "{change}: {failure}");
@@ -118,7 +118,7 @@ async fn certificates_are_checked(software: Software) {
     let secret = served.user("app", false).await;
     secret.rotate(&*served.rotator()).await;
 
-    // An administrator who names authorities wants certificates to be verified, also when the secret says otherwise.
+    // Configuring a CA enforces verification, even if the secret says otherwise.
     let other_ca = served.rotator_with(|config| config.ca = Some(foreign_ca().unwrap()));
     let mut value: Value = secret.current().1;
     value["ssl"] = false.into();
@@ -128,7 +128,7 @@ async fn certificates_are_checked(software: Software) {
         assert!(failure.message.to_lowercase().contains("certificate"), "{failure}");
     }
 
-    // Without any, the secret decides: nothing said is TLS where it can be had, as AWS's functions do it.
+    // Without a CA, the secret decides. The default is opportunistic TLS, as in AWS's functions.
     let system = served.rotator_with(|config| config.ca = None);
     secret.rotate(&*system).await;
     let mut value: Value = secret.current().1;

@@ -1,6 +1,6 @@
-//! Rotators against what they are for: real databases, and endpoints that behave as badly as real ones.
+//! Tests rotators against real databases, and against endpoints that misbehave as real ones do.
 //!
-//! The tests with a database need its programs and show as ignored without the feature that `cargo xtask test` sets.
+//! The database tests need the database binaries. They are ignored without the feature that `cargo xtask test` enables.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod alternating;

@@ -1,4 +1,4 @@
-//! A secret and its store, in memory: the labels as Conclave moves them, and a leadership that the test decides on.
+//! An in-memory store for one secret. It moves staging labels as Conclave does, and lets the test control leadership.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,7 +15,7 @@ pub(crate) const STEPS: [Step; 4] = [Step::CreateSecret, Step::SetSecret, Step::
 pub(crate) const SECRET: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:db-a1b2c3";
 pub(crate) const MASTER_SECRET: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:master-a1b2c3";
 
-/// The versions of one secret by their numbers, and their labels.
+/// A secret's versions by number, and their staging labels.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Versions {
     values: BTreeMap<u32, Value>,
@@ -23,7 +23,7 @@ pub(crate) struct Versions {
     previous: Option<u32>,
 }
 
-/// A secret that everybody shares.
+/// A shared handle to a secret.
 #[derive(Clone, Debug)]
 pub(crate) struct Secret {
     versions: Arc<watch::Sender<Versions>>,
@@ -36,7 +36,7 @@ impl Secret {
         Self { versions: Arc::new(watch::Sender::new(versions)), master }
     }
 
-    /// AWSCURRENT: its number and value.
+    /// Returns the number and value of AWSCURRENT.
     pub(crate) fn current(&self) -> (u32, Value) {
         let versions = self.versions.borrow();
         (versions.current, versions.values[&versions.current].clone())
@@ -46,7 +46,7 @@ impl Secret {
         self.versions.borrow().values[&version].clone()
     }
 
-    /// Has the secret and its master say that the server is at another port.
+    /// Points the secret and its master secret to another port.
     pub(crate) fn move_to(&mut self, port: u16) {
         let (version, mut value) = self.current();
         value["port"] = port.into();
@@ -60,19 +60,19 @@ impl Secret {
         });
     }
 
-    /// Waits until AWSCURRENT is another version.
+    /// Waits until AWSCURRENT moves away from `version`.
     pub(crate) async fn after(&self, version: u32) -> (u32, Value) {
         self.versions.subscribe().wait_for(|versions| versions.current != version).await.unwrap();
         self.current()
     }
 
-    /// The rotation that makes `version`, carried out by a node that leads.
+    /// Returns the rotation that creates `version`, run by the leader.
     pub(crate) fn rotation(&self, version: u32) -> Rotation {
         Rotation { secret: self.clone(), version, leads: Leads::Always }
     }
 
-    /// A setSecret of version 2 by a leader that is paused right before its statement: it goes on, and ends, once the
-    /// semaphore has permits.
+    /// Starts setSecret for version 2 on a leader that pauses just before its statement. It resumes once the semaphore
+    /// has permits.
     pub(crate) async fn paused(&self, rotator: &Arc<dyn Rotator>) -> (Arc<Semaphore>, JoinHandle<Result<(), Failure>>) {
         let (asked, goes_on) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
         let mut paused = self.rotation(2);
@@ -84,14 +84,14 @@ impl Secret {
         (goes_on, late)
     }
 
-    /// The reason why setSecret of version 2 fails. Its value may be there already.
+    /// Returns why setSecret fails for version 2. The pending value may already exist.
     pub(crate) async fn refused(&self, rotator: &dyn Rotator) -> String {
         let rotation = self.rotation(2);
         rotation.step(rotator, Step::CreateSecret).await.unwrap();
         rotation.step(rotator, Step::SetSecret).await.unwrap_err().message
     }
 
-    /// A whole rotation, and the number of the version that it has made.
+    /// Runs a full rotation and returns the new version number.
     pub(crate) async fn rotate(&self, rotator: &dyn Rotator) -> u32 {
         let version = self.versions.borrow().values.keys().max().unwrap() + 1;
         let rotation = self.rotation(version);
@@ -103,18 +103,17 @@ impl Secret {
     }
 }
 
-/// The answers to the question whether the node leads.
+/// How the store responds to leadership checks.
 #[derive(Clone, Debug)]
 pub(crate) enum Leads {
     Always,
-    /// So many times, and then no more.
+    /// Succeeds this many times, then fails.
     Times(Arc<AtomicUsize>),
-    /// The node leads, and is paused before it gets the answer: until the second semaphore has a permit. The first gets
-    /// one when the question is asked.
+    /// Succeeds, but only once the second semaphore has a permit. The first gets a permit when the check starts.
     Paused(Arc<Semaphore>, Arc<Semaphore>),
 }
 
-/// One rotation as one node sees it.
+/// One node's view of a rotation.
 #[derive(Clone, Debug)]
 pub(crate) struct Rotation {
     secret: Secret,
@@ -191,7 +190,7 @@ impl Store for Rotation {
     }
 }
 
-/// A store of nothing, for rotators that read their secrets themselves.
+/// A store that rejects every call, for rotators that read their secrets themselves.
 #[derive(Debug, Default)]
 pub(crate) struct NoStore {
     pub(crate) asked: Mutex<usize>,

@@ -1,4 +1,4 @@
-//! Traits of MongoDB alone: users of one name in several databases, users that are bound to addresses, replica sets.
+//! MongoDB-specific tests: same-named users in several databases, authentication restrictions and replica sets.
 
 use std::net::TcpListener;
 
@@ -16,7 +16,7 @@ use crate::fixture::{Served, helper};
 use crate::mock_store::{MASTER_SECRET, Secret};
 use crate::rotations::rotations;
 
-/// Otherwise a caller that may write the new value could have the master change a namesake.
+/// Otherwise anyone who can write the pending value could make the master change a same-named user in another database.
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn a_user_of_another_database_is_another_user() {
@@ -55,7 +55,7 @@ async fn a_wrong_password_is_told_from_a_server_that_is_not_there() {
     assert!(failed.contains("does not answer"), "{failed}");
 }
 
-/// The roles of a user, and the addresses from which it may log in.
+/// Returns a user's roles and authentication restrictions.
 async fn rights(served: &Served, user: &str) -> (Bson, Bson) {
     let known = doc! {"usersInfo": {"user": user, "db": "admin"}, "showAuthenticationRestrictions": true};
     let known = served.server.command(known).await.unwrap();
@@ -84,14 +84,14 @@ async fn an_alternate_has_the_roles_and_restrictions_of_its_user_whenever_they_c
     }
 }
 
-/// A server that greets as DocumentDB 4.0 does, and knows nothing else.
+/// Starts a mock server that implements only the handshake of DocumentDB 4.0.
 async fn old_server() -> u16 {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
         while let Ok((mut socket, _)) = listener.accept().await {
             tokio::spawn(async move {
-                // Length, number, the number that is answered, and the kind of a message.
+                // The header: length, request ID, response-to ID and opcode.
                 let mut head = [0; 16];
                 while socket.read_exact(&mut head).await.is_ok() {
                     let asked = u32::from_le_bytes(head[..4].try_into().unwrap()) as usize - head.len();
@@ -100,7 +100,7 @@ async fn old_server() -> u16 {
                         "ismaster": true, "minWireVersion": 0, "maxWireVersion": 7, "maxBsonObjectSize": 16_777_216,
                         "maxMessageSizeBytes": 48_000_000, "ok": 1.0,
                     };
-                    // The message has no flags, and one section of the kind 0.
+                    // The message has no flags and one section of kind 0.
                     let body = [&[0; 5][..], &greeting.to_vec().unwrap()].concat();
                     let length = u32::try_from(head.len() + body.len()).unwrap().to_le_bytes();
                     let answer = [&length[..], &[0; 4], &head[4..8], &head[12..], &body].concat();
@@ -127,7 +127,7 @@ async fn a_server_that_is_too_old_is_said_to_be() {
     assert!(refused.contains("MongoDB 4.4") && refused.contains("DocumentDB 5.0"), "{refused}");
 }
 
-/// A replica set, whose first member is the primary, and all its authorities.
+/// Starts a replica set whose first member is the primary. Also returns the CAs of all members.
 async fn replica_set() -> (Vec<Served>, String) {
     let members = DatabaseServer::start_replica_set().await.unwrap();
     members[0].create_user("app", "the first").await.unwrap();
@@ -135,7 +135,7 @@ async fn replica_set() -> (Vec<Served>, String) {
     (members.into_iter().map(|server| Served { server, software: Software::MongoDb }).collect(), authorities)
 }
 
-/// A secret of two users that take turns, at these hosts.
+/// Returns an alternating-users secret for these hosts.
 fn secret_at(hosts: &str) -> Secret {
     let value =
         |user: &str, password: &str| json!({"engine": "mongo", "host": hosts, "username": user, "password": password});
@@ -153,14 +153,14 @@ async fn an_application_goes_on_when_the_primary_has_died_and_passwords_change_o
     let rotator = members[0].rotator_with(|config| config.ca = Some(authorities));
     let secret = secret_at(&hosts.join(","));
     let mut application = Application::start(&secret).await;
-    // Half of them on each primary.
+    // Run half of the rotations on each primary.
     application.outlives(rotations().div_ceil(2), &*rotator).await;
     drop(members.remove(0));
     application.goes_on().await;
     application.outlives(rotations().div_ceil(2), &*rotator).await;
     application.end().await;
 
-    // One member of three elects nobody.
+    // One member out of three cannot elect a primary.
     let is_second = members[1].server.is_primary().await.unwrap();
     drop(members.remove(usize::from(is_second)));
     let refused = secret.rotation(1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;

@@ -1,5 +1,5 @@
-//! Accounts of MySQL and MariaDB as people have them, with limits and rules or for one network, and a certificate that
-//! the server has made for itself.
+//! Tests realistic MySQL and MariaDB setups: accounts with limits, password policies or host restrictions, and
+//! auto-generated server certificates.
 
 use rotation::Step;
 use rotators::Kind;
@@ -11,34 +11,34 @@ use crate::fixture::Served;
 use crate::mock_store::Secret;
 
 impl Served {
-    /// Has the master carry out statements.
+    /// Runs statements as the master user.
     async fn all(&self, statements: &[&str]) {
         for statement in statements {
             self.server.ask(statement).await.unwrap();
         }
     }
 
-    /// The number of accounts with this name.
+    /// Counts the accounts with this user name.
     async fn accounts(&self, name: &str) -> usize {
         self.server.ask(&format!("SELECT Host FROM mysql.user WHERE User = '{name}'")).await.unwrap().len()
     }
 
-    /// The settings of an account, without its name and password.
+    /// Returns an account's settings, without its name and password.
     async fn settings(&self, account: &str) -> String {
         let created = self.server.ask(&format!("SHOW CREATE USER {account}")).await.unwrap().concat();
-        // MySQL goes on telling a limit that was taken back.
+        // MySQL keeps printing a limit after it was reset.
         created.split_once(" REQUIRE ").expect("no settings").1.replace(" MAX_USER_CONNECTIONS 0", "")
     }
 }
 
-/// Has the user of the next version carry out setSecret, and answers why that is refused.
+/// Runs setSecret for the next version and returns why it fails.
 async fn refusal(served: &Served, secret: &Secret) -> String {
     let (rotator, rotation) = (served.rotator(), secret.rotation(2));
     rotation.step(&*rotator, Step::CreateSecret).await.unwrap();
     rotation.step(&*rotator, Step::SetSecret).await.unwrap_err().message
 }
 
-/// The alternate is a copy, also after the settings have changed.
+/// The alternate mirrors the original user, even after its settings change.
 async fn an_alternate_has_the_settings_of_its_user(software: Software) {
     let served = Served::start(software).await;
     let rotator = served.rotator();
@@ -71,7 +71,7 @@ async fn an_alternate_has_the_settings_of_its_user_in_mariadb() {
     an_alternate_has_the_settings_of_its_user(Software::MariaDb).await;
 }
 
-/// Accounts that cannot take turns, and logins that a person has to mend.
+/// Covers accounts that cannot alternate, and logins that need a manual fix.
 async fn a_refusal_says_why_and_leaves_nothing(software: Software) {
     let served = Served::start(software).await;
     let several = served.user("several", true).await;
@@ -121,7 +121,7 @@ async fn a_refusal_says_why_and_leaves_nothing_in_mariadb() {
     a_refusal_says_why_and_leaves_nothing(Software::MariaDb).await;
 }
 
-/// MariaDB lets such a user in to change the password. MySQL does not.
+/// MariaDB lets such a user log in to change the password. MySQL does not.
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn an_expired_password_is_changed_in_mariadb() {
@@ -131,7 +131,7 @@ async fn an_expired_password_is_changed_in_mariadb() {
     secret.rotate(&*served.rotator()).await;
 }
 
-/// The server blocks a user after failed logins, and the step itself begins with one.
+/// The server locks a user after failed logins, and the step itself starts with a failed login.
 async fn a_blocked_alternate_is_opened(software: Software) {
     let served = Served::start(software).await;
     let rotator = served.rotator();
@@ -166,7 +166,7 @@ async fn a_blocked_alternate_is_opened_in_mariadb() {
     a_blocked_alternate_is_opened(Software::MariaDb).await;
 }
 
-/// MySQL 8.4 answers logins of half the names that it does not know as if it lacked their method of authentication.
+/// For about half of all unknown user names, MySQL 8.4 responds as if it lacked their authentication plugin.
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn an_alternate_that_mysql_does_not_know_yet_is_made() {

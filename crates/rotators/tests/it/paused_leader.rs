@@ -1,4 +1,4 @@
-//! A leader that is paused right before its statement, and wakes when others have gone on without it.
+//! Tests a leader that is paused just before its statement and resumes after the cluster has moved on.
 
 use rotation::Step;
 use testkit::{PATIENCE, Software, until_async};
@@ -15,8 +15,8 @@ async fn a_late_statement_changes_nothing(software: Software) {
         sleepers.push((secret, goes_on, late));
     }
 
-    // After this time the relay lets nothing pass to MongoDB, and the other databases end the sessions. The next leader
-    // waits even longer.
+    // After this time, the relay stops forwarding to MongoDB and the other databases close their sessions. The next
+    // leader waits even longer.
     tokio::time::sleep(rotators::SESSION_IDLE_LIMIT).await;
     let ended = until_async("the end of the idle sessions", PATIENCE, async || {
         Ok((served.server.idle_sessions().await? == 0).then_some(()))

@@ -1,4 +1,4 @@
-//! PostgreSQL behind PgBouncer, which answers logins itself and has a code of its own for refusals.
+//! Tests PostgreSQL behind PgBouncer, which handles logins itself and rejects them with its own error code.
 
 use rotation::Step;
 use testkit::Software;

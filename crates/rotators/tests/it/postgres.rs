@@ -1,4 +1,4 @@
-//! Traits of PostgreSQL alone: roles with settings and attributes, and rules of who may log in.
+//! PostgreSQL-specific tests: role settings, role attributes and client authentication rules.
 
 use rotation::Step;
 use testkit::Software;
@@ -8,14 +8,14 @@ use crate::mock_store::{MASTER_SECRET, Secret};
 
 /// The first version in which a master needs the admin option on a role.
 const NEEDS_ADMIN_OPTION: u32 = 160_000;
-/// The settings and attributes of a role, but for the role that an alternate takes.
+/// Selects a role's settings and attributes, except the alternate's `role` setting.
 const TRAITS: &str = "SELECT concat(rolconnlimit, rolvaliduntil, rolreplication, \
                       (SELECT array_agg((setdatabase, entry) ORDER BY setdatabase, entry) \
                        FROM pg_db_role_setting, unnest(setconfig) entry \
                        WHERE setrole = pg_roles.oid AND entry NOT LIKE 'role=%')) \
                       FROM pg_roles WHERE rolname = ";
 
-/// Has the master carry out statements, and answers the first column of the last one.
+/// Runs statements as the master user, and returns the first column of the last result.
 async fn ask(served: &Served, statements: &[&str]) -> Vec<String> {
     let mut answer = Vec::new();
     for statement in statements {
@@ -28,7 +28,7 @@ async fn traits(served: &Served, role: &str) -> Vec<String> {
     ask(served, &[&format!("{TRAITS} '{role}'")]).await
 }
 
-/// A secret of `app`, whose alternate is changed by a user who is no superuser.
+/// Returns a secret for `app` whose master user is not a superuser.
 async fn managed(served: &Served) -> Secret {
     served.server.create_user("app", "the first").await.unwrap();
     ask(served, &["CREATE ROLE manager LOGIN CREATEROLE PASSWORD 'of the manager'"]).await;
@@ -61,7 +61,7 @@ async fn settings_and_attributes_of_a_user_hold_for_its_alternate_too() {
     secret.rotate(&*rotator).await;
     assert_eq!(traits(&served, "app_clone").await, traits(&served, "app").await);
 
-    // What is taken from the first user is taken from the other when its turn comes.
+    // A setting that is reset on the first user is reset on the alternate at its next rotation.
     ask(&served, &["ALTER ROLE app RESET work_mem"]).await;
     secret.rotate(&*rotator).await;
     secret.rotate(&*rotator).await;
@@ -89,7 +89,7 @@ async fn a_setting_that_only_a_superuser_may_give_is_named() {
     secret.rotation(2).step(&*rotator, Step::SetSecret).await.unwrap();
 }
 
-/// A user who may make functions in a schema on the search path could otherwise act as the master.
+/// Otherwise a user who can create functions in a schema on the search path could act as the master.
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn a_function_that_a_user_has_made_is_not_called_by_the_master() {
@@ -121,7 +121,7 @@ async fn a_login_that_the_servers_rules_refuse_is_not_blamed_on_the_password() {
     let only_master = "host all master 127.0.0.1/32 scram-sha-256";
     ask(&served, &[&format!("COPY (SELECT '{only_master}') TO '{rules}'"), "SELECT pg_reload_conf()"]).await;
     let refused = loop {
-        // The server reads its rules after it has answered.
+        // The server reloads its rules asynchronously.
         if let Err(refused) = secret.rotation(1).step(&*rotator, Step::TestSecret).await {
             break refused.message;
         }

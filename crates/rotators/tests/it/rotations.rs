@@ -1,4 +1,4 @@
-//! Passwords change while an application uses them, and steps that were cut off or undone are finished.
+//! Tests rotation while an application uses the password, and recovery from interrupted or reverted steps.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -17,12 +17,12 @@ pub(crate) fn rotations() -> usize {
     testkit::scaled(ROTATIONS)
 }
 
-/// Logs in all the time with what the secret says, and says with which version it has.
+/// Logs in continuously with the secret's value, and reports the version that it used.
 async fn application(served: Arc<Served>, secret: Secret, seen: watch::Sender<u32>) {
     while !seen.is_closed() {
         let (mut version, value) = secret.current();
         if !served.takes(&value).await {
-            // The database is ahead of the label by a moment: the next version is what one fetch will bring.
+            // The database changes shortly before the staging label moves, so one more fetch returns the next version.
             let value;
             (version, value) = secret.after(version).await;
             assert!(served.takes(&value).await, "fetching the secret again does not help");
@@ -45,7 +45,7 @@ async fn rotates_under_an_application(software: Software) {
     }
     drop(seen);
     application.await.unwrap();
-    // The secret's other members stay.
+    // The secret's other fields are preserved.
     assert_eq!(secret.current().1["owner"], "a member that nobody knows");
     assert!(!served.has_logged(&secret.current().1), "a password stands in the server's log");
 }
@@ -74,7 +74,7 @@ async fn one_user_of_mongodb_changes_its_password_under_an_application() {
     rotates_under_an_application(Software::MongoDb).await;
 }
 
-/// A secret may have begun with something else than a login.
+/// A secret's earlier value need not be a login.
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
 async fn a_former_value_that_nobody_needs_may_be_anything() {
@@ -89,7 +89,7 @@ async fn a_former_value_that_nobody_needs_may_be_anything() {
     }
 }
 
-/// Leadership is lost before the first statement, before the second, and so on, until none is left to be lost before.
+/// Loses leadership before each statement in turn.
 async fn heals_after_every_statement(software: Software) {
     let served = Served::start(software).await;
     let rotator = served.rotator();
@@ -104,7 +104,7 @@ async fn heals_after_every_statement(software: Software) {
             let ended = interrupted.step(&*rotator, Step::SetSecret).await;
             assert!(served.takes(&secret.value(1)).await || ended.is_ok(), "nobody can log in");
 
-            // Another node takes the step up; and once more, as if its answer had been lost.
+            // Another node resumes the step, then repeats it as if its response had been lost.
             let next = secret.rotation(2);
             for step in [Step::SetSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret, Step::FinishSecret] {
                 next.step(&*rotator, step).await.unwrap();
@@ -147,7 +147,7 @@ async fn a_step_that_was_cut_off_anywhere_is_finished_by_the_next_leader_in_mong
     heals_after_every_statement(Software::MongoDb).await;
 }
 
-/// A late statement of a former leader is repaired, also after the label has moved.
+/// Repairs the effect of a former leader's late statement, even after the staging label has moved.
 async fn repairs_what_is_in_force(software: Software) {
     let served = Served::start(software).await;
     let rotator = served.rotator();

@@ -1,4 +1,4 @@
-//! Processes of rotators that behave badly: each costs one try of a step.
+//! Tests that a misbehaving rotator process costs only one attempt of a step.
 
 use std::time::Duration;
 

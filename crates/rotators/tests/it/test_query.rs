@@ -1,11 +1,11 @@
-//! The test that a secret brings along: it finds a right that the new user lacks.
+//! Tests that a secret's test query detects a privilege that the new user lacks.
 
 use rotation::Step;
 use testkit::Software;
 
 use crate::fixture::Served;
 
-/// The query needs the right that [`testkit::DatabaseServer::grant`] gives.
+/// The query needs the privilege that [`testkit::DatabaseServer::grant`] grants.
 async fn a_missing_right_is_found(software: Software, query: &str) {
     let served = Served::start(software).await;
     let rotator = served.rotator();
@@ -14,7 +14,7 @@ async fn a_missing_right_is_found(software: Software, query: &str) {
     value["testquery"] = query.into();
     secret.put(1, value);
 
-    // Nothing is begun with a test that fails already.
+    // A rotation does not start if the query already fails.
     let failure = secret.rotation(2).step(&*rotator, Step::CreateSecret).await.unwrap_err().message;
     assert!(failure.contains("\"testquery\"") && !failure.contains(query), "{failure}");
     served.server.grant("app").await.unwrap();
@@ -27,7 +27,7 @@ async fn a_missing_right_is_found(software: Software, query: &str) {
     let failure = secret.rotation(version + 1).step(&*rotator, Step::TestSecret).await.unwrap_err().message;
     assert!(failure.contains("\"testquery\""), "{failure}");
 
-    // A test that no user passes keeps nobody from the old value.
+    // A query that fails for every user does not block a rollback.
     let mut value = secret.value(1);
     value["testquery"] = "no.such.thing".into();
     secret.put(version + 2, value);

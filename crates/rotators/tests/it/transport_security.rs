@@ -1,4 +1,4 @@
-//! Passwords on connections that others can read, or that end at the wrong server.
+//! Tests that passwords do not leak over insecure connections or to the wrong server.
 
 use std::sync::{Arc, Mutex};
 
@@ -22,7 +22,7 @@ const USER: &str = "canary-user";
 const PASSWORD: &str = "canary-password";
 const SHOWN: &str = "the server asks for the password as it is";
 
-/// All that was said to a server, of all connections.
+/// Everything that a server has received, across all connections.
 #[derive(Clone, Debug, Default)]
 struct Wire(Arc<Mutex<Vec<u8>>>);
 
@@ -36,20 +36,19 @@ impl Wire {
     }
 }
 
-/// The kind of a mock server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mock {
-    /// PostgreSQL without TLS, which asks for the password as it is.
+    /// PostgreSQL without TLS, requesting a cleartext password.
     Postgres,
-    /// The same with TLS, by a certificate of no known authority.
+    /// The same with TLS, using an untrusted certificate.
     PostgresWithTls,
-    /// PostgreSQL that says it has TLS, and breaks off when that begins.
+    /// PostgreSQL that offers TLS and aborts the handshake.
     PostgresBrokenTls,
-    /// MySQL without TLS, whose `caching_sha2_password` wants to be told the password.
+    /// MySQL without TLS, whose `caching_sha2_password` requests the full password.
     MySqlSha2,
-    /// MySQL without TLS, which wants `mysql_clear_password`.
+    /// MySQL without TLS, requesting `mysql_clear_password`.
     MySqlClear,
-    /// MongoDB that begins TLS, and breaks off.
+    /// MongoDB that aborts the TLS handshake.
     MongoDbBrokenTls,
 }
 
@@ -102,14 +101,14 @@ impl Mock {
                 wire.hear(&answer[..length]);
                 let asks: &[u8] = if self == Self::MySqlSha2 { b"\x01\x04" } else { b"\xfemysql_clear_password\0" };
                 socket.write_all(&packet(2, asks)).await?;
-                // A driver that asks for a key to encrypt the password with gets none, and is heard.
+                // If the driver requests a public key to encrypt the password, it gets none. Record whatever it sends.
                 listen(socket, wire).await
             }
             Self::MongoDbBrokenTls => {
                 let mut first = [0; 1];
                 socket.read_exact(&mut first).await?;
                 wire.hear(&first);
-                // An alert: "internal error".
+                // The TLS alert `internal_error`.
                 socket.write_all(b"\x15\x03\x03\0\x02\x02\x50").await
             }
         }
@@ -125,7 +124,8 @@ async fn ask_for_cleartext(mut socket: impl AsyncRead + AsyncWrite + Unpin, wire
     listen(socket, wire).await
 }
 
-/// Hears all that a client says. A server that was told the password hangs up: the client would wait for its answer.
+/// Records everything that a client sends. Disconnects once the password arrives, because the client would wait for a
+/// response.
 async fn listen(mut socket: impl AsyncRead + Unpin, wire: &Wire) -> std::io::Result<()> {
     let mut said = Vec::new();
     while !wire.has(PASSWORD) && socket.read_buf(&mut said).await? > 0 {
@@ -145,7 +145,7 @@ fn acceptor() -> TlsAcceptor {
     TlsAcceptor::from(Arc::new(config))
 }
 
-/// Has a rotator try the secret of such a server.
+/// Runs testSecret against a mock server.
 async fn try_out(mock: Mock, mode: Option<TlsMode>, members: &Value) -> (Result<(), Failure>, Wire) {
     let (port, wire) = mock.start().await;
     let (database, engine) = match mock {
@@ -165,7 +165,7 @@ async fn try_out(mock: Mock, mode: Option<TlsMode>, members: &Value) -> (Result<
     value.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
     let secret = Secret::new(value, Value::Null);
     let rotator = rotators::rotator(&config, Some(&helper())).unwrap();
-    // Version 1 is what is tried.
+    // The step tests version 1.
     (secret.rotation(1).step(&*rotator, Step::TestSecret).await, wire)
 }
 
@@ -206,7 +206,7 @@ async fn nothing_goes_on_without_tls_after_tls_has_failed() {
     for mock in [Mock::PostgresBrokenTls, Mock::MongoDbBrokenTls] {
         let (tried, wire) = try_out(mock, None, &json!({})).await;
         tried.unwrap_err();
-        // No connection, not even the second, has named the user.
+        // No connection, including a retry, has sent the user name.
         assert!(!wire.has(USER), "{mock:?}");
     }
 }
@@ -236,7 +236,7 @@ async fn a_mode_that_is_none_is_refused_by_its_name() {
     assert!(failure.contains("\"sslmode\"") && failure.contains("verify-full"), "{failure}");
 }
 
-/// A way to a real server on which there is no TLS, with what was said there.
+/// Starts a recording proxy that makes a real server appear to lack TLS.
 async fn without_tls(software: Software, port: u16) -> (u16, Wire) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (own, wire) = (listener.local_addr().unwrap().port(), Wire::default());
@@ -290,7 +290,7 @@ async fn pass_plain(software: Software, mut client: TcpStream, port: u16, wire: 
     }
 }
 
-/// A database without TLS still rotates, and no listener sees a password.
+/// A database without TLS still rotates, and an eavesdropper sees no password.
 async fn rotates_without_showing(software: Software) {
     let served = Served::start(software).await;
     let rotator = served.rotator_with(|config| config.ca = None);
@@ -326,7 +326,7 @@ async fn mongodb_without_tls_is_rotated_and_shows_no_password() {
     rotates_without_showing(Software::MongoDb).await;
 }
 
-/// Each mode against a server whose certificate is of an authority of its own, and for 127.0.0.1.
+/// Tests each mode against a server with a certificate for 127.0.0.1 from a private CA.
 async fn modes_hold(software: Software) {
     let served = Served::start(software).await;
     let (own, other) = (served.server.ca().to_owned(), foreign_ca().unwrap());
@@ -347,7 +347,7 @@ async fn modes_hold(software: Software) {
         });
         let mut value = secret.value(1);
         value["host"] = host.into();
-        // The secret cannot ask for less than its rotator.
+        // The secret cannot lower the rotator's TLS mode.
         value["sslmode"] = "disable".into();
         secret.put(2, value);
         let tried = secret.rotation(2).step(&*rotator, STEPS[2]).await;

@@ -1,4 +1,4 @@
-//! The section `[console]`.
+//! The `[console]` configuration section.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -8,23 +8,23 @@ use anyhow::ensure;
 use serde::Deserialize;
 use service::SessionTimes;
 
-/// The web console. Without this section the node has none.
+/// Web console settings. The console is disabled if the section is absent.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Console {
     pub(crate) listen: SocketAddr,
-    /// Names by which browsers may ask for it, beside those in its certificate. Links have the first one.
+    /// Accepted host names, in addition to those in the certificate. Generated links use the first.
     #[serde(default)]
     pub(crate) hosts: Vec<String>,
-    /// With `key`; `None` for those of the client port.
+    /// Must be set together with `key`. Defaults to the client port's certificate.
     pub(crate) certificate: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
     session_hours: Option<u64>,
     idle_minutes: Option<u64>,
-    /// True if browsers are told to use HTTPS for all ports of the host.
+    /// Whether to send the HSTS header, which makes browsers use HTTPS for every port on the host.
     #[serde(default)]
     pub(crate) hsts: bool,
-    /// True if it is served without TLS, which is allowed on loopback alone.
+    /// Whether to serve without TLS. Allowed only on loopback.
     #[serde(default)]
     pub(crate) plain_http: bool,
 }

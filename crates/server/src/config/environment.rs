@@ -1,5 +1,5 @@
-//! Variables of the environment that replace values of the file: `CONCLAVE_<SECTION>_<KEY>` stands for `key` in
-//! `[section]`. A list is written as TOML writes it.
+//! Environment overrides for the configuration file: `CONCLAVE_<SECTION>_<KEY>` sets `key` in `[section]`. Lists use
+//! TOML syntax.
 
 use std::ffi::OsString;
 
@@ -12,7 +12,7 @@ const SECTIONS: [&str; 18] = [
     "oidc", "metrics", "console", "notify", "usage", "log",
 ];
 
-/// The variables that are text. Others are refused where they would replace a value.
+/// Returns the variables that are valid UTF-8. An invalid value is an error if its variable is an override.
 pub(super) fn texts(variables: impl Iterator<Item = (OsString, OsString)>) -> anyhow::Result<Vec<(String, String)>> {
     let mut texts = Vec::new();
     for (name, value) in variables {
@@ -26,16 +26,15 @@ pub(super) fn texts(variables: impl Iterator<Item = (OsString, OsString)>) -> an
     Ok(texts)
 }
 
-/// The section and the key that a variable of the environment replaces. Other variables of ours, such as
-/// CONCLAVE_ENDPOINTS, replace nothing.
+/// Returns the section and key that a variable overrides, or `None` for other variables such as `CONCLAVE_ENDPOINTS`.
 fn place(name: &str) -> Option<(String, String)> {
     let place = name.strip_prefix(ENV_PREFIX)?.to_ascii_lowercase();
     let (section, key) = place.split_once('_').filter(|(section, _)| SECTIONS.contains(section))?;
     Some((section.to_owned(), key.to_owned()))
 }
 
-/// Returns whether Kubernetes has set a variable: it does so in every pod for each service, also for one called
-/// `conclave-metrics`.
+/// Returns whether the variable is a Kubernetes service link. Kubernetes sets these in every pod for each service, so a
+/// service named `conclave-metrics` would look like an override.
 fn is_of_kubernetes(key: &str, value: &str) -> bool {
     let is_numbered = |rest: &str| rest.starts_with(|first: char| first.is_ascii_digit());
     key == "service_host"
@@ -44,18 +43,18 @@ fn is_of_kubernetes(key: &str, value: &str) -> bool {
         || key == "port" && value.contains("://")
 }
 
-/// Takes one variable of the environment into the table, if it names a section.
+/// Applies one environment variable to the table, if it names a section.
 pub(super) fn replace(table: &mut Table, name: &str, value: String) -> anyhow::Result<()> {
     let Some((section, key)) = place(name).filter(|(_, key)| !is_of_kubernetes(key, &value)) else { return Ok(()) };
     let section = table.entry(section).or_insert_with(|| Value::Table(Table::new()));
     let Value::Table(section) = section else { anyhow::bail!("{name}: the section is not a table") };
     let value = match section.get(&key) {
-        // A text stays a text, also if it looks like a number.
+        // A string setting stays a string, even if the value looks like a number.
         Some(Value::String(_)) => Value::String(value),
         _ => format!("value = {value}")
             .parse::<Table>()
             .ok()
-            // Further lines would be lost.
+            // Do not silently drop additional lines.
             .filter(|parsed| parsed.len() == 1)
             .and_then(|mut parsed| parsed.remove("value"))
             .unwrap_or(Value::String(value)),
@@ -71,7 +70,7 @@ mod tests {
 
     #[test]
     fn variables_reach_every_section_of_the_configuration() {
-        // The refusal of an unknown section names all that there are.
+        // The error for an unknown section lists all valid ones.
         let refused = toml::from_str::<Config>("unknown = 1").unwrap_err();
         let named: Vec<&str> = refused.message().split('`').skip(3).step_by(2).collect();
         assert_eq!(named, SECTIONS);

@@ -1,4 +1,4 @@
-//! The configuration of a node: TOML, read once, into values that cannot be wrong afterwards.
+//! Node configuration: a TOML file that is read and validated once at startup.
 
 mod console;
 mod environment;
@@ -27,36 +27,36 @@ use types::{ClusterId, NodeId, Region, Timestamp};
 
 use self::environment::{replace, texts};
 
-/// Longest time after which a silent leader is doubted.
+/// The longest allowed election timeout.
 const MAX_ELECTION: Duration = Duration::from_secs(300);
-/// Sizes that a log segment may have: every entry has to fit into one.
+/// The allowed log segment sizes. Every entry must fit in one segment.
 const SEGMENT_BYTES: RangeInclusive<u64> = 1 << 20..=1 << 30;
 const SEGMENT_UNIT_BYTES: u64 = 1 << 10;
 
-/// Further tries of a step of a rotation, the longest pause before one, and rotations at once and in a second.
+/// Rotation limits: retries per step, retry delay, concurrent rotations and rotations started per second.
 const ROTATION_RETRIES: usize = 10;
 const MOST_RETRY_S: u64 = 24 * 60 * 60;
 const ROTATIONS_AT_ONCE: RangeInclusive<usize> = 1..=1_024;
 const ROTATIONS_PER_SECOND: RangeInclusive<u32> = 1..=100;
 
-/// Bytes of a segment of the audit trail's log, and of the log beyond which older records are compressed.
+/// The audit log's segment size, and the log size above which older records are compressed.
 const AUDIT_SEGMENT_BYTES: u64 = 8 << 20;
 const AUDIT_LOG_BYTES: u64 = 64 << 20;
-/// Days for which records of the audit trail may be kept.
+/// The allowed audit retention, in days.
 const AUDIT_DAYS: RangeInclusive<u32> = 1..=3_650;
-/// Allowed limits on a syslog message. RFC 5425 requires every server to accept the lowest.
+/// The allowed syslog message size limits. RFC 5425 requires every server to accept the lower bound.
 const SYSLOG_MESSAGE_BYTES: RangeInclusive<usize> = 2_048..=16 << 20;
 
-/// Times for which a certificate that the node renews may be valid, and the shortest one that is of use outside tests.
+/// The allowed lifetimes of automatically renewed certificates, and the shortest that is useful outside tests.
 const CERTIFICATE_LIFETIME_S: RangeInclusive<u64> = 10..=825 * 24 * 60 * 60;
 const SHORT_LIFETIME: Duration = Duration::from_hours(24);
 
-/// Days that may bound a barrier term.
+/// The allowed maximum age of a barrier key term, in days.
 const TERM_DAYS: RangeInclusive<u32> = 1..=3_650;
 const TERM_RECORDS: RangeInclusive<u64> = 1 << 28..=1 << 48;
-/// The file of a data directory where a refused PIN is remembered.
+/// The file in the data directory that records a rejected PKCS#11 PIN.
 const REFUSED_PIN_NOTE: &str = "refused-pin";
-/// The variable in which systemd names the directory of the unit's credentials.
+/// The environment variable in which systemd passes the unit's credentials directory.
 const CREDENTIALS_VARIABLE: &str = "CREDENTIALS_DIRECTORY";
 
 /// The configuration of one node.
@@ -95,97 +95,97 @@ pub struct Config {
     pub(crate) log: Log,
 }
 
-/// This node.
+/// The `[node]` section.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Node {
-    /// Given once in the life of a cluster.
+    /// Must never be reused within a cluster.
     #[serde(deserialize_with = "node_id")]
     pub id: NodeId,
-    /// Log, state and keyring; private to the server's user.
+    /// Holds the log, the state and the keyring. Must be private to the server's user.
     pub data_dir: PathBuf,
-    /// Threads that serve requests; 1 is best where several nodes share few cores.
+    /// The number of threads that serve requests. Use 1 if several nodes share a few cores.
     #[serde(default = "one_per_core")]
     pub(crate) worker_threads: usize,
 }
 
-/// The cluster that the node belongs to.
+/// The `[cluster]` section.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
     #[serde(deserialize_with = "cluster_id")]
     pub id: ClusterId,
-    /// The regions that the cluster serves; the first one is the default.
+    /// The regions that the cluster serves. The first is the default.
     #[serde(deserialize_with = "regions")]
     pub(crate) regions: Vec<Region>,
-    /// The file that `operator init` wrote for the first node. The node that finds it starts the cluster and removes
-    /// it.
+    /// The file that `operator init` wrote for the first node. A node that finds it bootstraps the cluster and then
+    /// deletes it.
     #[serde(default)]
     pub(crate) bootstrap_file: Option<PathBuf>,
 }
 
-/// The port for clients.
+/// The client port.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Client {
     pub(crate) listen: SocketAddr,
-    /// `host:port` by which clients reach it.
+    /// The `host:port` that clients connect to.
     pub(crate) advertise: String,
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
-    /// The authority of client certificates.
+    /// The CA that verifies client certificates.
     pub(crate) client_ca: PathBuf,
 }
 
-/// The port for the other nodes.
+/// The peer port.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Peer {
     pub(crate) listen: SocketAddr,
-    /// `host:port` by which the other nodes reach this node.
+    /// The `host:port` that peers connect to.
     pub(crate) advertise: String,
     pub(crate) certificate: PathBuf,
     pub(crate) key: PathBuf,
-    /// The authority of node certificates.
+    /// The CA that verifies node certificates.
     pub(crate) node_ca: PathBuf,
-    /// Addresses that replace those of the membership when this node dials a peer.
+    /// Overrides the addresses in the cluster membership when this node dials a peer.
     #[serde(default, deserialize_with = "dial")]
     pub(crate) dial: BTreeMap<NodeId, String>,
 }
 
-/// The providers that unseal the node, and its keyring.
+/// The node's keyring and the providers that unseal it.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Keys {
-    /// The sealed barrier terms.
+    /// The file with the encrypted barrier key terms.
     pub(crate) keyring: PathBuf,
-    /// The file that opens the root key, where there is one.
+    /// The keyfile that unwraps the root key.
     #[serde(default)]
     pub(crate) keyfile: Option<PathBuf>,
-    /// The name of that file among the credentials that systemd gives the unit.
+    /// The name of the systemd credential that contains the keyfile.
     #[serde(default)]
     pub(crate) keyfile_credential: Option<String>,
-    /// The token that opens the root key, where there is one.
+    /// The PKCS#11 token that unwraps the root key.
     #[serde(default)]
     pub(crate) pkcs11: Option<Token>,
-    /// True if the node asks its peers for the barrier terms when nothing here opens the root key, and gives them its
-    /// own.
+    /// Whether the node requests the barrier key terms from its peers if no local provider can unseal it, and serves
+    /// such requests from them.
     #[serde(default)]
     pub(crate) peer_unseal: bool,
-    /// Days after which a barrier term is followed by a new one.
+    /// Rotates the barrier key after this many days.
     #[serde(default = "barrier_term_days", deserialize_with = "term_days")]
     pub(crate) barrier_term_days: u32,
-    /// Records sealed under a barrier term after which it is followed by a new one.
+    /// Rotates the barrier key after it has encrypted this many records.
     #[serde(default = "barrier_term_records", deserialize_with = "term_records")]
     pub(crate) barrier_term_records: u64,
-    /// True if older terms are taken out of the keyring once every member has said that it can do without them.
+    /// Whether to remove old barrier key terms from the keyring once every member reports that it no longer needs them.
     #[serde(default)]
     pub(crate) retire_barrier_terms: bool,
-    /// Hours for which the newest term has sealed before that. Sessions that were begun before it end with the older
-    /// ones.
+    /// How many hours the newest barrier key term must have been active before older ones are retired. Sessions that
+    /// predate it become invalid at that point.
     #[serde(default = "barrier_term_grace_hours")]
     pub(crate) barrier_term_grace_hours: u16,
-    /// The directory of systemd's credentials, by the environment.
+    /// The systemd credentials directory, taken from the environment.
     #[serde(skip)]
     pub(crate) credentials_dir: Option<PathBuf>,
 }
@@ -201,19 +201,19 @@ impl Keys {
 }
 
 impl Keys {
-    /// The age and the number of records at which a barrier term is due.
+    /// Returns the age and record count at which the barrier key is rotated.
     pub(crate) fn term_bounds(&self) -> TermBounds {
         let age = Duration::from_hours(24 * u64::from(self.barrier_term_days));
         TermBounds { age, records: self.barrier_term_records }
     }
 
-    /// The age of the newest barrier term at which older ones may go; `None` to keep them.
+    /// Returns how old the newest barrier key term must be before older ones are retired, or `None` to keep them.
     pub(crate) fn term_grace(&self) -> Option<Duration> {
         self.retire_barrier_terms.then(|| Duration::from_hours(u64::from(self.barrier_term_grace_hours)))
     }
 }
 
-/// The longest session.
+/// Defaults to the maximum session duration.
 fn barrier_term_grace_hours() -> u16 {
     36
 }
@@ -233,7 +233,7 @@ fn term_days<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error
 
 fn term_records<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     let records = u64::deserialize(deserializer)?;
-    // Each start of a node may count some millions that were never sealed.
+    // Each restart can overcount by a few million records, hence the high minimum.
     if TERM_RECORDS.contains(&records) {
         Ok(records)
     } else {
@@ -241,11 +241,11 @@ fn term_records<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Er
     }
 }
 
-/// The certificates that the node renews by itself.
+/// Settings for automatic certificate renewal.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Tls {
-    /// Seconds for which a new one is valid.
+    /// The lifetime of a renewed certificate, in seconds.
     certificate_lifetime_s: u64,
 }
 
@@ -256,12 +256,11 @@ impl Default for Tls {
 }
 
 impl Tls {
-    /// Time for which a new certificate is valid.
     pub(crate) fn certificate_lifetime(&self) -> Duration {
         Duration::from_secs(self.certificate_lifetime_s)
     }
 
-    /// The warning for a lifetime that a node which is off for a while does not survive.
+    /// Returns a warning if the lifetime is so short that certificates could expire during brief downtime.
     pub(crate) fn doubt(&self) -> Option<String> {
         let seconds = self.certificate_lifetime_s;
         let is_short = self.certificate_lifetime() < SHORT_LIFETIME;
@@ -278,7 +277,7 @@ impl Tls {
     }
 }
 
-/// Raft's intervals.
+/// The Raft heartbeat interval and election timeouts.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Raft {
@@ -288,14 +287,15 @@ pub(crate) struct Raft {
 }
 
 impl Raft {
-    /// The intervals. Elections that are not given are in proportion to a heartbeat that is longer than the default.
+    /// Returns the Raft timing. If the heartbeat interval is above the default, unset election timeouts scale with it.
     pub(crate) fn timing(&self) -> consensus::Timing {
         let or = |ms: Option<u64>, default: Duration| ms.map_or(default, Duration::from_millis);
         let usual = consensus::Timing::default();
         let heartbeat = or(self.heartbeat_ms, usual.heartbeat);
-        // A heartbeat that comes more often is no reason to doubt a leader sooner.
+        // More frequent heartbeats are no reason to shorten the election timeout.
         let default = consensus::Timing::of_heartbeat(heartbeat.max(usual.heartbeat));
-        // The longest time alone was chosen beside the usual shortest one, where that is longer than the heartbeat.
+        // An explicit maximum was presumably chosen to go with the default minimum, so keep that minimum as long as it
+        // exceeds the heartbeat interval.
         let is_beside_usual = self.election_max_ms.is_some() && heartbeat < usual.election_min;
         let shortest = if is_beside_usual { usual.election_min } else { default.election_min };
         consensus::Timing {
@@ -306,19 +306,19 @@ impl Raft {
     }
 }
 
-/// The amount of log that is kept on disk, and the times of checkpoints.
+/// Raft log retention and checkpoint frequency.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Storage {
-    /// Bytes of one log segment. Two are always there: the one in use and the next one.
+    /// The size of a log segment. There are always at least two: the active one and the next.
     log_segment_bytes: u64,
-    /// Bytes of log after which a checkpoint is taken.
+    /// Takes a checkpoint after this many bytes of log.
     checkpoint_log_bytes: u64,
-    /// Seconds after which a checkpoint is taken if anything changed.
+    /// Takes a checkpoint after this many seconds, if anything has changed.
     checkpoint_age_s: u64,
-    /// Entries behind a checkpoint that are kept for nodes that were briefly away.
+    /// The number of entries retained before a checkpoint, so that briefly disconnected nodes can catch up.
     kept_log_entries: u64,
-    /// Bytes of such entries.
+    /// The size limit for those entries.
     kept_log_bytes: u64,
 }
 
@@ -336,7 +336,6 @@ impl Default for Storage {
 }
 
 impl Storage {
-    /// As the replica takes them.
     pub(crate) fn tuning(&self) -> consensus::Tuning {
         consensus::Tuning {
             log: LogOptions { segment_bytes: self.log_segment_bytes, ..LogOptions::default() },
@@ -361,36 +360,36 @@ impl Storage {
     }
 }
 
-/// The audit trail of this node. It cannot be switched off.
+/// The node's audit trail, which cannot be disabled.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Audit {
-    /// Days for which records are kept.
+    /// The retention period.
     days: u32,
-    /// Bytes of the archive beyond which its oldest records go earlier.
+    /// The archive size above which the oldest records are deleted early.
     max_bytes: u64,
-    /// The place that must have the request of a read before its value leaves.
+    /// Where a read's intent record must be stored before the value is returned.
     pub(crate) durable: Durable,
-    /// Other places that get the records of this node.
+    /// Additional sinks for this node's audit records.
     pub(crate) file: Option<AuditFile>,
     pub(crate) syslog: Option<SyslogServer>,
     pub(crate) https: Option<HttpsCollector>,
 }
 
-/// A file that gets the records.
+/// An audit sink that appends to a file.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AuditFile {
     pub(crate) path: PathBuf,
 }
 
-/// A server of syslog over TLS that gets the records.
+/// An audit sink that sends to a syslog server over TLS.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SyslogServer {
     /// `host:port`
     address: String,
-    /// Authorities of its certificate; `None` for those of the system.
+    /// The CA bundle that verifies the server, or `None` for the system trust store.
     #[serde(default)]
     pub(crate) ca: Option<PathBuf>,
     /// The client certificate and its private key, in PEM.
@@ -399,7 +398,7 @@ pub(crate) struct SyslogServer {
     /// The longest message that the server accepts. Larger records are shortened.
     #[serde(default = "syslog_message_bytes")]
     pub(crate) max_message_bytes: usize,
-    /// False for a server or proxy that does not close its side of a connection in order.
+    /// Set to `false` for a server or proxy that does not shut down its side of the connection cleanly.
     #[serde(default = "enabled")]
     pub(crate) confirm_by_close: bool,
 }
@@ -426,10 +425,6 @@ impl SyslogServer {
         self.place().map(drop)
     }
 
-    /// Host and port.
-    ///
-    /// # Errors
-    /// The address is not `host:port`.
     pub(crate) fn place(&self) -> anyhow::Result<(String, u16)> {
         host_and_port(&self.address).ok_or_else(|| anyhow::anyhow!("[audit.syslog] address must be host:port"))
     }
@@ -442,26 +437,26 @@ pub(crate) fn host_and_port(address: &str) -> Option<(String, u16)> {
     (!host.is_empty()).then(|| host.to_owned()).zip(port.parse().ok())
 }
 
-/// A collector that gets the records by HTTPS.
+/// An audit sink that sends to an HTTPS collector.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct HttpsCollector {
     pub(crate) url: String,
-    /// Authorities of its certificate; `None` for those of the system.
+    /// The CA bundle that verifies the collector, or `None` for the system trust store.
     #[serde(default)]
     pub(crate) ca: Option<PathBuf>,
-    /// A private file with the value of the header `Authorization`.
+    /// A private file that contains the value of the `Authorization` header.
     #[serde(default)]
     pub(crate) authorization_file: Option<PathBuf>,
 }
 
-/// The place that has the beginning of a read before its answer leaves.
+/// Where a read's intent record must be stored before the response is sent.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Durable {
-    /// The disk of this node.
+    /// On this node's disk.
     Disk,
-    /// The memory of this node and of another member, or else the disk.
+    /// In memory on this node and one other member, falling back to disk.
     TwoMachines,
 }
 
@@ -472,7 +467,7 @@ impl Default for Audit {
 }
 
 impl Audit {
-    /// As the trail takes them. The segments of its log are no longer than those of Raft's.
+    /// Returns the trail options. Audit log segments are never larger than Raft log segments.
     pub(crate) fn options(&self, storage: &Storage) -> TrailOptions {
         TrailOptions {
             segment_bytes: storage.log_segment_bytes.min(AUDIT_SEGMENT_BYTES),
@@ -493,17 +488,17 @@ impl Audit {
     }
 }
 
-/// The limits of one client on this node. Under contention principals have equal shares whatever is written here.
+/// Per-client rate limits on this node. Under contention, principals get equal shares regardless of these settings.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Limits {
-    /// Requests a second of one principal; 0 for no ceiling.
+    /// Per principal. 0 means unlimited.
     requests_per_second: u32,
-    /// Requests that a principal may make at once above that rate.
+    /// The burst allowed above `requests_per_second`.
     request_burst: NonZeroU32,
-    /// Failed authentications a second of one credential from one address; 0 for no ceiling.
+    /// Failed authentications per credential and source address. 0 means unlimited.
     failures_per_second: u32,
-    /// Failed authentications at once above that rate.
+    /// The burst allowed above `failures_per_second`.
     failure_burst: NonZeroU32,
 }
 
@@ -515,7 +510,6 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// As the service takes them.
     pub(crate) fn service(&self) -> ServiceLimits {
         let rate = |per_second, burst| NonZeroU32::new(per_second).map(|per_second| Rate { per_second, burst });
         ServiceLimits {
@@ -525,39 +519,39 @@ impl Limits {
     }
 }
 
-/// The stale and lease reads of secrets that this node serves. Without this section it serves none.
+/// Enables stale reads and lease reads of secrets on this node. Both are off by default.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Reads {
-    /// True if `lease` may be asked for.
+    /// Whether clients may request `lease` consistency.
     lease: bool,
-    /// The oldest data that `stale` may ask for; 0 when it may not.
+    /// The maximum staleness that a `stale` read may request. 0 disables stale reads.
     stale_max_age_ms: u64,
 }
 
 impl Reads {
-    /// As the service takes them.
     pub(crate) fn relaxed(&self) -> RelaxedReads {
         let stale_max_age = Some(Duration::from_millis(self.stale_max_age_ms)).filter(|age| !age.is_zero());
         RelaxedReads { lease: self.lease, stale_max_age }
     }
 }
 
-/// The rotation of secrets while this node leads. It must be the same on every node, or a change of the leader changes
-/// it.
+/// Secret rotation settings, used while this node is the leader. They must match on all nodes, or behavior changes with
+/// each election.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Rotation {
-    /// Seconds before each further try of a step that has failed.
+    /// The delay before each retry of a failed step, in seconds.
     retry_after_s: Vec<u64>,
-    /// Rotations that are carried out at once.
+    /// The maximum number of concurrent rotations.
     at_once: usize,
-    /// Rotations that begin in a second.
+    /// The maximum number of rotations started per second.
     per_second: u32,
-    /// True if a built-in rotator without hosts may reach this machine, and one without users may change any user.
+    /// Whether a built-in rotator with no host list may connect to this machine, and one with no user list may change
+    /// any user.
     allow_loopback: bool,
-    /// Networks and hosts of functions and services that may be called. Without a list only the cluster, the link and
-    /// what a cloud tells its machines are out of reach.
+    /// Allowlists for calls to functions and services. Without them, only the cluster itself, link-local addresses and
+    /// cloud metadata endpoints are blocked.
     allow_networks: Option<Vec<String>>,
     allow_hosts: Option<Vec<String>>,
 }
@@ -571,10 +565,10 @@ impl Default for Rotation {
 }
 
 impl Rotation {
-    /// As the service takes them; `ports` are those of this node that are not in its membership.
+    /// Returns the rotation settings. `ports` lists this node's ports that do not appear in the cluster membership.
     ///
     /// # Errors
-    /// The entry that is no network or no host.
+    /// Fails if an allowlist entry is not a valid network or host.
     pub(crate) fn settings(&self, ports: Vec<u16>) -> anyhow::Result<RotationSettings> {
         let destinations = self.destinations()?;
         let retry_after = self.retry_after_s.iter().map(|seconds| Duration::from_secs(*seconds)).collect();
@@ -600,8 +594,7 @@ impl Rotation {
     }
 }
 
-/// Places from which the keys of identity providers may be fetched. Without a list only this machine and the cluster
-/// are out of reach.
+/// Allowlists for fetching the keys of identity providers. Without them, only this machine and the cluster are blocked.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Oidc {
@@ -610,25 +603,21 @@ pub(crate) struct Oidc {
 }
 
 impl Oidc {
-    /// As the service takes them.
-    ///
-    /// # Errors
-    /// The entry that is no network or no host.
     pub(crate) fn key_sources(&self) -> anyhow::Result<Destinations> {
         let sources = Destinations::parse(self.allow_networks.as_deref(), self.allow_hosts.as_deref());
         sources.map_err(|why| anyhow::anyhow!("[oidc]: {why}"))
     }
 }
 
-/// Metrics, in the format of Prometheus.
+/// The Prometheus metrics endpoint.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Metrics {
-    /// A port for them alone; `None` for the client port.
+    /// A dedicated metrics address, or `None` to serve metrics on the client port.
     pub(crate) listen: Option<SocketAddr>,
 }
 
-/// The log, on stderr.
+/// Logging to stderr.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Log {
@@ -643,7 +632,6 @@ impl Default for Log {
     }
 }
 
-/// The form of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LogFormat {
@@ -652,12 +640,12 @@ pub(crate) enum LogFormat {
 }
 
 impl Config {
-    /// Reads `path`, with the overrides of the environment.
+    /// Reads the file at `path` and applies environment overrides.
     ///
     /// # Errors
-    /// [`Usage`] names the file, the key or the variable that is wrong.
+    /// Returns [`Usage`] with the name of the invalid file, key or variable.
     pub fn load(path: &Path) -> anyhow::Result<Self> {
-        // A restore writes the configuration last, and a relative path has an empty parent.
+        // An interrupted restore leaves no configuration, so check for one first. A bare file name has an empty parent.
         let dir = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         if is_half_made(dir).unwrap_or(false) {
             return Err(DataDirError::HalfMade(dir.to_owned()).into());
@@ -680,7 +668,7 @@ impl Config {
             replace(&mut table, &name, value)?;
         }
         anyhow::ensure!(!table.is_empty(), "the file has no settings; `conclave operator issue-node` writes one");
-        // The name of the key is on a second line of the error.
+        // The parser puts the key's name on a second line.
         let one_line = |error: toml::de::Error| anyhow::anyhow!(error.to_string().trim_end().replace('\n', " "));
         let mut config: Self = table.try_into().map_err(one_line)?;
         config.keys.credentials_dir = credentials_dir;
@@ -755,7 +743,7 @@ pub(crate) fn read_certificates(path: &Path) -> anyhow::Result<String> {
     })
 }
 
-/// The example with its data in that directory.
+/// Returns the example configuration with the given data directory.
 #[cfg(test)]
 pub(crate) fn example_in(data_dir: &Path) -> Config {
     let data_dir = data_dir.display().to_string();

@@ -1,4 +1,4 @@
-//! The sections `[notify]` and `[usage]`. They must be the same on every node.
+//! The `[notify]` and `[usage]` configuration sections, which must be the same on every node.
 
 use std::path::{Path, PathBuf};
 
@@ -9,25 +9,25 @@ use types::{Decimal, Plaintext};
 
 use super::{host_and_port, read_certificates};
 
-/// Bytes that a key for signatures has at least.
+/// The minimum length of the webhook signing key.
 const SIGNING_KEY_BYTES: usize = 16;
 
-/// The receivers that messages of topics may go to. Without this section there is none.
+/// The destinations that topic notifications may be sent to. None are allowed by default.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Notify {
     allow_networks: Option<Vec<String>>,
     allow_hosts: Option<Vec<String>>,
-    /// True if a listed webhook may be on this machine.
+    /// Whether an allowed webhook may be on this machine.
     allow_loopback: bool,
-    /// Authorities of webhooks; `None` for those of the system.
+    /// The CA bundle that verifies webhooks, or `None` for the system trust store.
     ca: Option<PathBuf>,
-    /// A private file with the key that signs messages to webhooks.
+    /// A private file that contains the webhook signing key.
     signing_key_file: Option<PathBuf>,
     smtp: Option<Smtp>,
 }
 
-/// The server that takes e-mails.
+/// The SMTP server for email notifications.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Smtp {
@@ -43,16 +43,16 @@ struct Smtp {
     username: Option<String>,
     #[serde(default)]
     password_file: Option<PathBuf>,
-    /// The name with which the node greets the server.
+    /// The host name to send in the `EHLO` command.
     #[serde(default)]
     ehlo_name: Option<String>,
 }
 
 impl Notify {
-    /// As the service takes them.
+    /// Loads the referenced files and returns the notification settings.
     ///
     /// # Errors
-    /// A file cannot be read, or others may read it.
+    /// Fails if a file is unreadable, or if other users can read a secret file.
     pub(crate) fn settings(&self) -> anyhow::Result<NotifySettings> {
         let signing_key = self.signing_key_file.as_deref().map(private).transpose()?;
         let is_long = |key: &Plaintext| key.expose_secret().len() >= SIGNING_KEY_BYTES;
@@ -109,13 +109,13 @@ impl Smtp {
     }
 }
 
-/// The text of a private file, without the space around it.
+/// Reads a file that must be private, and trims surrounding whitespace.
 fn private(path: &Path) -> anyhow::Result<Plaintext> {
     files::must_be_private(path)?;
     Ok(Plaintext::copy_from(zeroize::Zeroizing::new(files::read_text(path)?).trim().as_bytes()))
 }
 
-/// The prices in reports of usage.
+/// The prices used in usage reports.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Usage {
@@ -123,7 +123,7 @@ pub(crate) struct Usage {
     price_per_secret_month: f64,
     price_per_10000_calls: f64,
     trial: Trial,
-    /// False to put off the counting of this node's requests.
+    /// Set to `false` to pause request counting on this node.
     pub(crate) count_requests: bool,
 }
 
@@ -149,10 +149,7 @@ impl Default for Usage {
 }
 
 impl Usage {
-    /// As the service takes them.
-    ///
-    /// # Errors
-    /// The key that is no price or no currency.
+    /// Validates the prices and the currency. The error names the invalid key.
     pub(crate) fn prices(&self) -> anyhow::Result<Prices> {
         let price = |key: &str, price: f64| {
             let parsed = Decimal::parse(&price.to_string()).filter(|_| (0.0..=1e6).contains(&price));

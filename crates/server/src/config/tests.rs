@@ -1,4 +1,4 @@
-//! Configurations that are read, and those that are refused.
+//! Tests for configuration parsing and validation.
 
 use super::*;
 
@@ -26,7 +26,7 @@ fn elections_follow_the_heartbeat_unless_they_are_configured() {
     let heartbeat = ("CONCLAVE_RAFT_HEARTBEAT_MS", "900");
     assert_eq!(timing(&[heartbeat]), [900, 2_400, 4_800]);
     assert_eq!(timing(&[heartbeat, ("CONCLAVE_RAFT_ELECTION_MAX_MS", "6000")]), [900, 2_400, 6_000]);
-    // Values that release 07e8c15 takes keep their meaning.
+    // Settings that earlier releases accept keep their meaning.
     let short = ("CONCLAVE_RAFT_HEARTBEAT_MS", "50");
     assert_eq!(timing(&[short]), [50, 400, 800]);
     assert_eq!(timing(&[short, ("CONCLAVE_RAFT_ELECTION_MIN_MS", "300")]), [50, 300, 800]);

@@ -1,5 +1,5 @@
-//! `grpc.health.v1`, for load balancers, and for clients of gRPC that choose among nodes. It answers as `/readyz` does,
-//! and like that it asks for no credential.
+//! The `grpc.health.v1` service, for load balancers and client-side balancing. Like `/readyz`, it reports readiness and
+//! requires no authentication.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,20 +22,19 @@ use tower::ServiceExt;
 use types::limits;
 
 const PATH: &str = "/grpc.health.v1.Health/{method}";
-/// Bytes of a request, which holds the name of a service.
+/// The size limit of a request, which contains only a service name.
 const REQUEST_BYTES: usize = 1 << 10;
-/// Time for a request to come. Anybody may send one.
+/// The timeout for receiving a request, which anyone may send.
 const REQUEST_TIME: Duration = Duration::from_secs(5);
-/// Pause between two looks at the node for all that watch its health.
+/// How often readiness is polled on behalf of all watchers.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Concurrent streams, shared by source address. A client has one for each connection.
+/// Limits concurrent watch streams, shared fairly by source address. A client opens one per connection.
 const WATCHES: PoolLimits = PoolLimits { capacity: limits::CLIENT_CONNECTIONS, share_percent: 90, waiters: 0 };
 
-/// The health of all services of a node.
+/// Reports the node's readiness as the health of every service.
 struct Checked<F> {
-    /// Says whether the node is ready.
     is_ready: Arc<F>,
-    /// The last status that was seen. It has no sender any more once the node stops.
+    /// The last observed status. The sender is dropped when the node stops.
     seen: watch::Receiver<ServingStatus>,
     watches: FairPool<Option<Source>>,
 }
@@ -53,7 +52,7 @@ const fn status(is_ready: bool) -> ServingStatus {
     if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing }
 }
 
-/// Looks at the node until it stops. The end of the sender then ends all streams, so that the stop does not wait for
+/// Polls readiness until the node stops. Dropping the sender then ends all streams, so that shutdown does not wait for
 /// them.
 async fn follow(is_ready: Arc<impl Fn() -> bool>, seen: watch::Sender<ServingStatus>, stopping: CancellationToken) {
     while tokio::time::timeout(LOOK_EVERY, stopping.cancelled()).await.is_err() && !seen.is_closed() {
@@ -63,7 +62,7 @@ async fn follow(is_ready: Arc<impl Fn() -> bool>, seen: watch::Sender<ServingSta
     seen.send_replace(ServingStatus::NotServing);
 }
 
-/// A stream of the status: the one of now, and then each other one.
+/// A watch stream, which yields the current status and then each change.
 struct Watched {
     seen: watch::Receiver<ServingStatus>,
     has_told: bool,
@@ -107,7 +106,7 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Health for Checked<F> {
     ) -> Result<tonic::Response<Self::WatchStream>, Status> {
         let source = request.extensions().get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip().into());
         let place = self.watches.try_acquire(source, 1);
-        // The protocol has clients go on without the stream after this answer.
+        // On `UNIMPLEMENTED`, the protocol tells clients to continue without health checking.
         let place = place.map_err(|_| Status::unimplemented("too many clients watch the health of this node"))?;
         let is_known = is_known(&request.get_ref().service);
         let watched = Watched { seen: self.seen.clone(), has_told: false, is_known, _place: place };
@@ -118,7 +117,7 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Health for Checked<F> {
     }
 }
 
-/// Serves the health of a node until it stops.
+/// Returns the routes of the health service, which runs until the node stops.
 pub(crate) fn routes(is_ready: impl Fn() -> bool + Send + Sync + 'static, stopping: &CancellationToken) -> Router {
     let server = HealthServer::new(Checked::new(is_ready, stopping.clone())).max_decoding_message_size(REQUEST_BYTES);
     Router::new().route(PATH, post(move |request: Request| answer(server.clone(), request)))

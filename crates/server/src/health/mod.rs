@@ -1,6 +1,6 @@
-//! `/healthz` and `/readyz`, for load balancers and supervisors; nothing in them is secret.
+//! `/healthz` and `/readyz`, for load balancers and process supervisors. Neither reveals anything secret.
 //!
-//! A node is ready unless it would refuse every read of a secret. Load shedding does not count: it affects only some
+//! A node is ready unless it would reject every read of a secret. Load shedding does not count: it affects only some
 //! callers, and taking a busy node out of service would overload the others.
 
 pub(crate) mod grpc_service;
@@ -19,12 +19,12 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use types::limits::REQUEST_DEADLINE;
 
-/// Pause between two probes of the read path, after a success and after a failure.
+/// The interval between probes of the read path, after a success and after a failure.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The process serves. The second line is its role: `leader`, `standby`, or `sealed` for a node that waits to be
-/// unsealed.
+/// Reports that the process is alive. The second line is the role: `leader`, `standby`, or `sealed` for a node that is
+/// waiting to be unsealed.
 pub(crate) async fn live(State(replica): State<Replica>) -> &'static str {
     match replica.status().role {
         Role::Leader => "ok\nleader\n",
@@ -45,7 +45,7 @@ pub(crate) struct Readiness {
     service: Service,
     trail: Arc<NodeTrail>,
     stopping: CancellationToken,
-    /// The reason why the last probe failed.
+    /// Why the last probe failed, if it did.
     stalled: Mutex<Option<&'static str>>,
 }
 
@@ -58,12 +58,12 @@ impl Readiness {
         readiness
     }
 
-    /// Returns the reason why reads would fail.
+    /// Returns why reads would fail, or `None` if the node is ready.
     pub(crate) fn failure(&self) -> Option<Cow<'static, str>> {
         self.known_failure().or_else(|| self.stalled.lock().unwrap_or_else(PoisonError::into_inner).map(Cow::from))
     }
 
-    /// Checks the conditions that the node tracks anyway.
+    /// Checks the conditions that the node already tracks.
     fn known_failure(&self) -> Option<Cow<'static, str>> {
         let replica = self.service.replica();
         let reason = if self.stopping.is_cancelled() {
@@ -82,7 +82,7 @@ impl Readiness {
         Some(reason.into())
     }
 
-    /// Detects stalls, which set no flag: a hanging disk, or a node that has fallen behind since its start.
+    /// Detects stalls, which set no flag: a hung disk, or a node that has fallen behind since it started.
     async fn watch(self: Arc<Self>) {
         loop {
             let stalled = if self.known_failure().is_some() { None } else { self.probe().await };
@@ -93,7 +93,7 @@ impl Readiness {
         }
     }
 
-    /// Waits for the two things that every read waits for, with a request's deadline.
+    /// Waits for the read barrier and an audit flush, as every read does, with the same deadline as a request.
     async fn probe(&self) -> Option<&'static str> {
         if self.service.replica().read_barrier(Instant::now() + REQUEST_DEADLINE).await.is_err() {
             return Some("behind the leader");

@@ -1,9 +1,8 @@
-//! The pace of probes: `/healthz`, `/readyz`, `/metrics` and `grpc.health.v1`, which anybody may ask without a
-//! credential.
+//! Rate limiting for the unauthenticated probe endpoints: `/healthz`, `/readyz`, `/metrics` and `grpc.health.v1`.
 //!
-//! Probes pass none of the bounds of other requests. So each address has a pace of its own, and above it an answer
-//! waits a moment. None is refused: a load balancer would take the node out of service because of somebody else behind
-//! its address.
+//! Probes bypass the limits on other requests, so they are paced per source address. Excess probes are briefly delayed
+//! but never rejected; otherwise a load balancer could take the node out of service because of another client behind
+//! the same address.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -15,24 +14,24 @@ use axum::middleware::Next;
 use axum::response::Response;
 use net::ConnectionInfo;
 
-/// Time between two answers to one address that has had its [`AT_ONCE`].
+/// The interval between responses to an address that has used up its [`AT_ONCE`] allowance.
 const INTERVAL: Duration = Duration::from_millis(10);
-/// Answers that an address gets without a wait.
+/// The number of probes that an address can send without delay.
 const AT_ONCE: u32 = 100;
-/// The longest wait, which health checks have the patience for.
+/// The maximum delay, short enough not to time out a health check.
 const LONGEST_WAIT: Duration = Duration::from_millis(250);
-/// Addresses that are told apart. Others share one pace.
+/// The maximum number of tracked addresses. Any others share one bucket.
 const ADDRESSES: usize = 4_096;
 const OTHERS: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 
-/// The probes that addresses have sent lately.
+/// A per-address rate limiter for probes.
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
-    /// Time at which all that an address has asked would be answered at the interval.
+    /// For each address, when its probes so far would all have been served at the steady rate.
     until: Mutex<HashMap<IpAddr, Instant>>,
 }
 
-/// Has a probe wait for its turn.
+/// Middleware that delays a probe if its source address is over the rate.
 pub(crate) async fn in_turn(State(pace): State<Arc<Pace>>, request: Request, next: Next) -> Response {
     let connection = request.extensions().get::<ConnectionInfo>();
     let wait = connection.map(|connection| pace.wait(connection.peer_addr.ip(), Instant::now()));
@@ -59,7 +58,7 @@ impl Pace {
     }
 }
 
-/// The address, or the network of one machine, which has 2^64 addresses of IPv6.
+/// Returns the rate limiting key: the IPv4 address, or the IPv6 /64 prefix, since one machine can own a whole /64.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX)).into(),
@@ -87,7 +86,7 @@ mod tests {
         }
         assert_eq!(pace.wait(v4(1), now), LONGEST_WAIT);
         assert_eq!(pace.wait(v4(2), now), Duration::ZERO);
-        // The waits before are forgotten.
+        // Earlier delays do not accumulate.
         assert_eq!(pace.wait(v4(1), now + LONGEST_WAIT + 2 * INTERVAL), Duration::ZERO);
     }
 

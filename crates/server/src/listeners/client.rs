@@ -1,4 +1,4 @@
-//! The paths of the client port: probes, metrics and the two fronts.
+//! Routing on the client port: health probes, metrics, and the gRPC and AWS APIs.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -20,10 +20,10 @@ use crate::health::rate_limit::{self, Pace};
 use crate::health::{self, Readiness, grpc_service};
 use crate::metrics::{self, Metrics};
 
-/// Path of the service that seals and unseals nodes.
+/// The path prefix of the gRPC service that seals and unseals nodes.
 pub(crate) const SEAL_SERVICE: &str = "/conclave.cluster.v1.Seal/";
 
-/// Everything that the client port answers.
+/// Builds the client port's request handler.
 pub(crate) fn app(
     service: &Service,
     readiness: Arc<Readiness>,
@@ -48,13 +48,13 @@ pub(crate) fn app(
     Handler::new(move |request| if is_operation(&request) { fronts.answer(request) } else { router.answer(request) })
 }
 
-/// Both fronts, for as long as the node belongs to a cluster.
+/// Dispatches to the gRPC or AWS API. Rejects requests if the node is not a cluster member.
 fn fronts(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
     let grpc = aws::take_signatures(grpc::handler(service.clone()), service.clone());
     let (aws, replica) = (aws::handler(service.clone()), service.replica().clone());
     Handler::new(move |request| {
         let is_grpc = is_grpc(&request);
-        // The seal is the node's own affair.
+        // Sealing is local to the node, so it works before the node has joined.
         let advice = unjoined.advice().filter(|_| !request.uri().path().starts_with(SEAL_SERVICE));
         match replica.expelled().map(|why| why.to_string()).or(advice) {
             Some(why) => Box::pin(ready(refused(&ApiError::new(ErrorCode::ServiceUnavailable, why), is_grpc))),
@@ -64,13 +64,13 @@ fn fronts(service: &Service, unjoined: Arc<Unjoined>) -> Handler {
     })
 }
 
-/// Returns whether a request has the usual form of an operation. The router would give it to the fronts too.
+/// Returns whether a request looks like an API call. Such requests bypass the router, which would send them to the same
+/// handler.
 fn is_operation(request: &Request) -> bool {
     let path = request.uri().path();
     request.method() == Method::POST && (path == "/" || path.starts_with("/conclave."))
 }
 
-/// Returns whether a request is a call over gRPC.
 pub(crate) fn is_grpc(request: &Request) -> bool {
     let content_type = request.headers().get(CONTENT_TYPE);
     content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))

@@ -1,4 +1,4 @@
-//! The port of the web console. It serves as long as the process runs, and says so while the node is sealed.
+//! The web console's listener. It runs for the lifetime of the process, and shows a notice while the node is sealed.
 
 use std::net::Ipv6Addr;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::tls::Tls;
 
 pub(crate) const NAME: &str = "the port of the console";
 const CONNECTIONS: usize = 256;
-/// The share of one source address. A browser needs at most six connections.
+/// The share of connections that one source address may use. A browser needs at most six.
 const SOURCE_SHARE_PERCENT: u8 = 50;
 
 pub(crate) struct ConsolePort {
@@ -23,10 +23,7 @@ pub(crate) struct ConsolePort {
 }
 
 impl ConsolePort {
-    /// Begins to serve, if the configuration has a console.
-    ///
-    /// # Errors
-    /// The address cannot be bound.
+    /// Binds the port and starts serving, if a console is configured.
     pub(crate) fn begin(config: &Config, tls: &Tls) -> anyhow::Result<Option<Self>> {
         let Some(section) = &config.console else { return Ok(None) };
         let listener = super::bind(section.listen).and_then(super::listen).context(NAME)?;
@@ -62,7 +59,7 @@ impl ConsolePort {
         Ok(Some(Self { console, place: ConsolePlace { url, certificate } }))
     }
 
-    /// Has the console serve its pages from now on.
+    /// Connects the console to the service, which enables its pages.
     pub(crate) fn open(self, service: &Service) {
         tracing::info!(url = self.place.url, "the console listens");
         service.show_console(self.place);
@@ -70,7 +67,7 @@ impl ConsolePort {
     }
 }
 
-/// The host in links: a configured one, else the one that clients know the node by, else any of the console's.
+/// Chooses the host for links: a configured one, else the advertised client host, else any that the console accepts.
 fn link_host(config: &Config, hosts: &[String]) -> String {
     let advertised = config.client.advertise.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
     let configured = config.console.iter().flat_map(|section| &section.hosts);

@@ -18,19 +18,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::hardening;
 
-/// Connections that the system holds for us before they are accepted.
 pub(crate) const LISTEN_BACKLOG: u32 = 1_024;
 
-/// Names of the ports in messages.
+/// Port names for error messages.
 pub(crate) const CLIENT_PORT: &str = "the client port";
 pub(crate) const PEER_PORT: &str = "the peer port";
 pub(crate) const METRICS_PORT: &str = "the port for metrics";
 
-/// A port of the node.
 pub(crate) enum Port {
-    /// The port is bound, and no client can connect yet.
+    /// Bound but not listening, so clients cannot connect yet.
     Bound(TcpSocket),
-    /// Connections wait to be accepted, over the change from a sealed node to one that serves.
+    /// Listening. Pending connections survive the transition from sealed to unsealed.
     Listening(std::net::TcpListener),
 }
 
@@ -42,7 +40,7 @@ impl Port {
         })
     }
 
-    /// A listener beside which this port stays as it is.
+    /// Returns a duplicate of the listening socket, leaving this one open.
     pub(crate) fn listener(&self) -> anyhow::Result<TcpListener> {
         match self {
             Self::Bound(_) => anyhow::bail!("the port does not listen yet"),
@@ -63,10 +61,10 @@ fn listen(socket: TcpSocket) -> anyhow::Result<TcpListener> {
     socket.listen(LISTEN_BACKLOG).with_context(|| format!("cannot listen on {address}"))
 }
 
-/// Takes the address without listening yet.
+/// Binds the address without listening on it.
 pub(crate) fn bind(address: SocketAddr) -> anyhow::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    // Connections of a process before this one may still be winding down on the port.
+    // Connections of a previous process may still be in `TIME_WAIT`.
     socket.set_reuseaddr(true)?;
     socket.bind(address).with_context(|| format!("cannot bind {address}"))?;
     Ok(socket)

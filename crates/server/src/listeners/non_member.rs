@@ -1,4 +1,4 @@
-//! The answers of a node that is in no cluster: one that waits to be added, or one that has lost its data.
+//! Readiness responses of a node that is not a cluster member, because it has not been added yet or has lost its data.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,17 +11,17 @@ use http::StatusCode;
 
 use crate::config::Config;
 
-/// The advice of a node that knows no members.
+/// Provides operator guidance while the node knows of no members.
 pub(crate) struct Unjoined {
     advice: String,
     replica: Replica,
-    /// A node that has members once is in a cluster, or was: it is not looked again.
+    /// Set permanently once the node has seen members, so that the check is not repeated.
     has_joined: AtomicBool,
 }
 
 impl Unjoined {
     pub(crate) fn new(config: &Config, replica: &Replica) -> Self {
-        // The first node starts its cluster by itself.
+        // The first node bootstraps the cluster itself.
         let is_first = config.cluster.bootstrap_file.as_ref().is_some_and(|file| file.exists());
         let (id, peer, client) = (config.node.id, &config.peer.advertise, &config.client.advertise);
         let advice = format!(
@@ -31,10 +31,10 @@ impl Unjoined {
         Self { advice, replica: replica.clone(), has_joined: AtomicBool::new(is_first) }
     }
 
-    /// The command that helps; `None` once the node is in a cluster.
+    /// Returns what the operator should do, or `None` once the node has joined a cluster.
     pub(crate) fn advice(&self) -> Option<String> {
         if !self.has_joined.load(Ordering::Relaxed) && self.replica.members().is_empty() {
-            // The peers may know the node, with the data that it has lost.
+            // Peers may have evicted the node because it has lost its data.
             let expelled = self.replica.expelled().map(|why| why.to_string());
             return Some(expelled.unwrap_or_else(|| self.advice.clone()));
         }
@@ -43,7 +43,7 @@ impl Unjoined {
     }
 }
 
-/// Answers a question for readiness with the advice, as long as there is some.
+/// Middleware that fails readiness probes with the advice until the node has joined a cluster.
 pub(crate) async fn is_not_ready(State(unjoined): State<Arc<Unjoined>>, request: Request, next: Next) -> Response {
     match unjoined.advice() {
         Some(advice) => (StatusCode::SERVICE_UNAVAILABLE, format!("{advice}\n")).into_response(),

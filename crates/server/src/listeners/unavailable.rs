@@ -1,4 +1,5 @@
-//! The refusal of a node that takes no requests: one that is sealed, or in no cluster, or expelled from its own.
+//! Error responses from a node that accepts no requests because it is sealed, has not joined a cluster, or has been
+//! expelled.
 
 use std::time::Duration;
 
@@ -12,10 +13,10 @@ use types::ApiError;
 use uuid::Uuid;
 
 const AWS_JSON: &str = "application/x-amz-json-1.1";
-/// Pause between two looks whether the node still belongs to its cluster.
+/// How often to check whether the node is still a cluster member.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Tells the client port once the node is expelled, which is for good.
+/// Notifies the client port when the node is expelled, which is permanent.
 pub(crate) async fn retire(replica: Replica, retired: CancellationToken) {
     while replica.expelled().is_none() {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -23,7 +24,7 @@ pub(crate) async fn retire(replica: Replica, retired: CancellationToken) {
     retired.cancel();
 }
 
-/// The answer to a request that no front has taken, in the protocol that it came in.
+/// Builds the error response for a request that reached neither API, in the request's protocol.
 pub(crate) fn refused(error: &ApiError, is_grpc: bool) -> Response {
     let request_id = Uuid::new_v4().to_string();
     if is_grpc {

@@ -1,4 +1,5 @@
-//! The filter of the log, read strictly: a word that is no level would silence everything.
+//! Parses the log filter strictly. A misspelled level would otherwise be taken as a module name and silence all
+//! logging.
 
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
@@ -6,7 +7,7 @@ use types::edit_distance::slips;
 use types::report::Usage;
 
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
-/// Names of levels elsewhere, and ours for them.
+/// Level names from other logging systems, and their equivalents.
 const LOOKALIKES: [(&str, &str); 13] = [
     ("warning", "warn"),
     ("warnings", "warn"),
@@ -23,10 +24,10 @@ const LOOKALIKES: [(&str, &str); 13] = [
     ("silent", "off"),
 ];
 
-/// Reads the filter of a configuration.
+/// Parses the configured filter.
 ///
 /// # Errors
-/// [`Usage`] names the word that is wrong.
+/// Returns [`Usage`] with the invalid word.
 pub(crate) fn parse(text: &str) -> Result<EnvFilter, Usage> {
     let refused = |why: String| Usage(format!("[log] filter `{text}`: {why}"));
     text.split(',').map(str::trim).try_for_each(check_word).map_err(refused)?;
@@ -34,8 +35,8 @@ pub(crate) fn parse(text: &str) -> Result<EnvFilter, Usage> {
     EnvFilter::try_new(directives.join(",")).map_err(|error| refused(error.to_string()))
 }
 
-/// Lowers a directive that asks for `trace` to `debug`. Releases have no lines of the level `trace`, and the library
-/// would print a warning about the features that it was compiled with.
+/// Lowers a `trace` directive to `debug`. Release builds compile out `trace` events, and the library would print a
+/// warning about that.
 fn at_most_debug(directive: &str) -> String {
     let level_of = |text: &str| text.parse::<LevelFilter>().ok();
     match directive.rsplit_once('=').filter(|(_, level)| !level.contains(']')) {
@@ -43,14 +44,14 @@ fn at_most_debug(directive: &str) -> String {
             format!("{target}=debug")
         }
         None if level_of(directive) == Some(LevelFilter::TRACE) => "debug".to_owned(),
-        // A module without a level has all levels.
+        // A module without a level enables all levels.
         None if level_of(directive).is_none() => format!("{directive}=debug"),
         _ => directive.to_owned(),
     }
 }
 
 fn check_word(word: &str) -> Result<(), String> {
-    // The rest has a syntax of its own, of which a wrong level is an error.
+    // The library's parser already rejects invalid levels in more complex directives.
     let is_plain = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
     let small = word.to_ascii_lowercase();
     let is_level = LEVELS.contains(&small.as_str()) || small.parse::<u8>().is_ok_and(|number| number <= 5);
@@ -60,7 +61,7 @@ fn check_word(word: &str) -> Result<(), String> {
     if let Some((_, level)) = LOOKALIKES.iter().find(|(lookalike, _)| *lookalike == small) {
         return Err(format!("there is no level {word}: {level}"));
     }
-    // Any other word names a module, of this program or of a library.
+    // Any other word is taken as a module name.
     if LEVELS.iter().any(|level| slips(&small, level) == 1) || small.parse::<u64>().is_ok() {
         return Err(format!("there is no level {word}: {}; of one module, `{word}=debug`", LEVELS.join(", ")));
     }

@@ -13,7 +13,7 @@ use tracing_subscriber::{EnvFilter, Layer};
 
 use crate::config::LogFormat;
 
-/// True once the node has stopped Raft, as it does at its ordinary end.
+/// Set when Raft is stopped during an orderly shutdown.
 pub(crate) static RAFT_IS_STOPPED: AtomicBool = AtomicBool::new(false);
 
 pub(crate) fn log_to_stderr(format: LogFormat, filter: EnvFilter) {
@@ -24,7 +24,7 @@ pub(crate) fn log_to_stderr(format: LogFormat, filter: EnvFilter) {
     }
 }
 
-/// Drops the log lines of Raft after its end: it calls every later question an error.
+/// Suppresses openraft's log events after Raft has stopped, because it logs every later call as an error.
 fn until_raft_stops<S: Subscriber>() -> impl Layer<S> {
     dynamic_filter_fn(|event: &Metadata<'_>, _: &LogContext<'_, S>| {
         !RAFT_IS_STOPPED.load(Ordering::Relaxed) || !event.target().starts_with("openraft")

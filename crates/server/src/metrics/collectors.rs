@@ -1,4 +1,4 @@
-//! Figures that are read from the parts of a node when they are asked for.
+//! Reads metrics from a node's components at scrape time.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -16,7 +16,7 @@ use crate::audit::sinks::Progress;
 use crate::clock::SystemClock;
 use crate::tls::expiry::Certificates;
 
-/// The parts of a node that is not sealed.
+/// The components of an unsealed node that provide metrics.
 pub(crate) struct Sources {
     pub(crate) service: Service,
     pub(crate) counts: Arc<Counts>,
@@ -27,12 +27,12 @@ pub(crate) struct Sources {
     pub(crate) trail: Arc<NodeTrail>,
     pub(crate) sinks: Vec<Arc<Progress>>,
     pub(crate) data_dir: PathBuf,
-    /// Counters of the client port; absent until it serves.
+    /// The client port's statistics. Unset until it is serving.
     pub(crate) clients: OnceLock<Arc<ListenerStats>>,
 }
 
 impl Sources {
-    /// Reads all figures. It blocks.
+    /// Collects all metrics. Blocks.
     pub(super) fn sheet(&self) -> Sheet {
         let (sheet, now, replica) = (basics(false), SystemClock.now(), self.service.replica());
         let state = &replica.local_state().state;
@@ -59,7 +59,7 @@ impl Sources {
     }
 }
 
-/// The figures that a sealed node has too.
+/// Returns the metrics that are also available on a sealed node.
 pub(super) fn basics(is_sealed: bool) -> Sheet {
     let (sheet, MemoryStatus { locked_bytes, unlocked_bytes, .. }) = (Sheet::new(), memory::status());
     sheet.gauges("build_info", "Always 1; the label names the release.", "version", [(version::VERSION, 1.0)]);
@@ -114,7 +114,7 @@ fn clients(sheet: &Sheet, stats: &ListenerStats) {
     sheet.counter("client_certificates_refused_total", help, stats.refused_certificates());
 }
 
-/// The scheduled backups, which every node knows.
+/// Adds the scheduled backup metrics, which are available on every node.
 fn backups(sheet: &Sheet, status: &BackupStatus, now: Timestamp) {
     if let Some(last) = &status.last {
         sheet.gauge("backup_age_seconds", "Age of the last scheduled backup.", now.since(last.at).as_secs() as f64);
@@ -137,7 +137,7 @@ fn terms(sheet: &Sheet, barrier: &Barrier, created: Option<Timestamp>, now: Time
     sheet.flag("barrier_term_overdue", help, is_overdue);
 }
 
-/// The rotations that the node has carried out as the leader, since it was started.
+/// Adds metrics for the rotations that this node has run as leader since it started.
 fn rotations(sheet: &Sheet, counts: RotationCounts) {
     let RotationCounts { succeeded, failed, abandoned, under_way } = counts;
     sheet.gauge("rotations_under_way", "Rotations of secrets that this node is at.", under_way as f64);
@@ -145,7 +145,7 @@ fn rotations(sheet: &Sheet, counts: RotationCounts) {
     sheet.counters("rotation_total", "Rotations of secrets that have ended while this node led.", "result", &ended);
 }
 
-/// The audit trail of the node, with the records that each sink has not taken yet.
+/// Adds the audit trail metrics, including each sink's lag.
 fn audit_trail(sheet: &Sheet, figures: TrailFigures, is_ready: bool, lags: impl Iterator<Item = (&'static str, f64)>) {
     let TrailFigures { written, waiting, disk_bytes, evicted } = figures;
     sheet.flag("audit_ready", "Whether the audit trail takes records.", is_ready);
@@ -157,7 +157,7 @@ fn audit_trail(sheet: &Sheet, figures: TrailFigures, is_ready: bool, lags: impl 
     sheet.gauges("audit_sink_lag_records", "Audit records that a sink has not taken yet.", "sink", lags);
 }
 
-/// Shows the records that sinks did not deliver in full.
+/// Adds metrics for the records that sinks skipped or shortened.
 fn sink_losses(sheet: &Sheet, sinks: &[Arc<Progress>]) {
     let each = |count: fn(&Progress) -> u64| sinks.iter().map(|sink| (sink.sink, count(sink))).collect::<Vec<_>>();
     let help = "Audit records that the receiver rejected permanently, or that left the trail before they were sent.";
@@ -172,7 +172,7 @@ mod tests {
 
     use super::*;
 
-    /// The text of some figures, which must have these lines.
+    /// Renders some metrics and asserts that the text contains `lines`.
     fn shown(show: impl FnOnce(&Sheet), beginning: &str, lines: &[&str]) -> String {
         let sheet = Sheet::new();
         show(&sheet);

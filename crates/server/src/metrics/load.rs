@@ -1,4 +1,4 @@
-//! The samples of a node's load, which the console draws.
+//! Samples a node's load for the console's charts.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use super::Metrics;
 
 const EVERY: Duration = Duration::from_secs(10);
 
-/// Notes the load every 10 seconds, as long as the process runs.
+/// Records a load sample every 10 seconds. Never returns.
 pub(crate) async fn note(metrics: Arc<Metrics>) {
     let (service, counts) = (&metrics.sources.service, &metrics.sources.counts);
     let read = || (Instant::now(), counts.totals(), service.replica().local_state().applied_index);

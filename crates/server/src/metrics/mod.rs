@@ -1,14 +1,8 @@
-//! `/metrics`, in the text format of Prometheus.
+//! `/metrics`, in the Prometheus text format.
 //!
-//! ```text
-//! sources   the figures, read from the parts of the node when it is asked for
-//! sheet     the figures of one answer
-//! load      a few of them over time, for the console
-//! ```
-//!
-//! Metrics are on the client port, or on a port of their own if the configuration has one. Nobody needs a credential
-//! for them, so they name no secret, no account and no caller, and their text is made once a second at most.
-//! `deploy/observability/README.md` lists them, and a test compares that list with a running node.
+//! Metrics are read from the node's components at scrape time. They are served on the client port, or on a dedicated
+//! port if one is configured. They require no authentication, so they never name a secret, account or caller, and are
+//! rendered at most once per second. The manual lists all metrics, and a test compares that list with a running node.
 
 mod collectors;
 mod exposition;
@@ -35,21 +29,22 @@ use self::collectors::basics;
 pub(crate) use self::collectors::Sources;
 pub(crate) use self::exposition::Sheet;
 
-/// Time for which a text is good enough for the next request.
+/// How long rendered metrics are cached.
 const FRESH: Duration = Duration::from_secs(1);
-/// Connections to the port of the metrics.
+/// The connection limit of the dedicated metrics port.
 const CONNECTIONS: usize = 64;
 const ELSEWHERE: &str = "The metrics of this node have a port of their own.\n";
 
-/// True if the client port has no metrics. It is the same for the whole process, whether the node is sealed or not.
+/// Whether metrics are on a dedicated port instead of the client port. Global, because it applies in both the sealed
+/// and the unsealed state.
 static HAVE_OWN_PORT: AtomicBool = AtomicBool::new(false);
 
-/// The answer of the client port of a node that is sealed or not, without what only an unsealed node knows.
+/// Serves the basic metrics, which need no unsealed node, on the client port.
 pub(crate) fn text(is_sealed: bool) -> Response {
     on_client_port(&HAVE_OWN_PORT, || basics(is_sealed).text())
 }
 
-/// The answer of the client port of a node that is not sealed.
+/// Serves all metrics of an unsealed node on the client port.
 pub(crate) async fn of_node(State(metrics): State<Arc<Metrics>>) -> Response {
     let text = metrics.text().await;
     on_client_port(&HAVE_OWN_PORT, || text)
@@ -62,18 +57,15 @@ fn on_client_port(have_own_port: &AtomicBool, text: impl FnOnce() -> String) -> 
     text().into_response()
 }
 
-/// The port that metrics have to themselves. It serves as long as the process runs, sealed or not.
+/// The dedicated metrics port. It serves for the lifetime of the process, even while the node is sealed.
 #[derive(Debug, Default)]
 pub(crate) struct OwnPort {
-    /// Absent until the node is unsealed and its log is open.
+    /// Unset until the node is unsealed and its log is open.
     metrics: Arc<OnceLock<Arc<Metrics>>>,
 }
 
 impl OwnPort {
-    /// Begins to serve at `address`, if there is one.
-    ///
-    /// # Errors
-    /// The address cannot be bound.
+    /// Binds `address`, if set, and starts serving.
     pub(crate) fn begin(address: Option<SocketAddr>, tls: &Arc<ServerTls>) -> anyhow::Result<Self> {
         let port = Self::default();
         if let Some(address) = address {
@@ -87,7 +79,7 @@ impl OwnPort {
         Ok(port)
     }
 
-    /// Has the port tell all that there is to tell from now on.
+    /// Switches from the basic metrics to the full set.
     pub(crate) fn show(&self, metrics: &Arc<Metrics>) {
         _ = self.metrics.set(metrics.clone());
     }
@@ -104,10 +96,10 @@ async fn everything(State(metrics): State<Arc<OnceLock<Arc<Metrics>>>>) -> Strin
     }
 }
 
-/// The metrics of a node that is not sealed.
+/// The metrics of an unsealed node.
 pub(crate) struct Metrics {
     pub(crate) sources: Sources,
-    /// The last text, and the time when it was made.
+    /// The cached text and when it was rendered.
     told: Mutex<Option<(Instant, String)>>,
 }
 
@@ -123,13 +115,13 @@ impl Metrics {
     }
 
     async fn text(self: &Arc<Self>) -> String {
-        // A request that comes meanwhile waits for the same text.
+        // Holding the lock makes concurrent scrapes share one rendering.
         let mut told = self.told.lock().await;
         if let Some((_, text)) = told.as_ref().filter(|(at, _)| at.elapsed() < FRESH) {
             return text.clone();
         }
         let metrics = self.clone();
-        // The text needs files.
+        // Collecting metrics does blocking file I/O.
         let text = tokio::task::spawn_blocking(move || metrics.sources.sheet().text()).await.unwrap_or_default();
         *told = Some((Instant::now(), text.clone()));
         text

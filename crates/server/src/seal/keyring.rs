@@ -1,7 +1,8 @@
-//! The key custody of a node that is not sealed: its keyring file, its barrier, and the way into the seal.
+//! Key custody on an unsealed node: maintains the keyring file and the encryption barrier, and seals the node on
+//! request.
 //!
-//! The revision of a keyring is noted before the file is replaced, for the old file and for the new one. So after a
-//! crash the node knows whichever is there, and a log that is applied again puts no older keyring back.
+//! Before the keyring file is replaced, the revisions of both the old and the new keyring are recorded. After a crash
+//! the node can therefore identify whichever file is present, and log replay never reinstalls an older keyring.
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,26 +33,25 @@ use crate::config::{Config, Keys};
 
 /// The file that keeps the node sealed until an operator unseals it.
 const MARKER: &str = "sealed";
-/// Bytes of a keyring that new terms leave to new providers.
+/// Keyring capacity reserved for new providers, which new barrier key terms may not use.
 const ROOM_FOR_PROVIDERS: usize = 16 << 10;
 
-/// Bytes of the note beside a keyring that are read.
+/// The size limit of the revision file next to the keyring.
 const MAX_NOTE_BYTES: u64 = 4 << 10;
 
-/// The path of a node's marker.
+/// Returns the path of the seal marker.
 pub(crate) fn marker(data_dir: &Path) -> PathBuf {
     data_dir.join(MARKER)
 }
 
-/// Marks a node durably as sealed by an operator. A marked node does not try its providers by itself.
+/// Durably marks the node as sealed by an operator. A marked node does not unseal automatically.
 pub(crate) fn mark(data_dir: &Path) -> io::Result<()> {
     files::replace(&marker(data_dir), Access::Private, b"sealed by an operator\n").map_err(io::Error::other)
 }
 
-/// Takes note of a member that is given the terms, and its address.
+/// A callback that records the ID and address of a member that receives the barrier key terms.
 type TermsWitness = Box<dyn Fn(NodeId, SocketAddr) + Send + Sync>;
 
-/// The custody of this node.
 pub(crate) struct Custody {
     cluster: ClusterId,
     keys: Keys,
@@ -59,12 +59,12 @@ pub(crate) struct Custody {
     barrier: Arc<Barrier>,
     term_count: Arc<TermCount>,
     transfers: Transfers,
-    /// Held while the file is compared and replaced.
+    /// Held while comparing and replacing the keyring file.
     file: Mutex<()>,
     sealing: CancellationToken,
-    /// The audit trail, once it is open: its files need a barrier term too.
+    /// The audit trail, once it is open. Its files are also encrypted under barrier key terms.
     trail: OnceLock<Arc<NodeTrail>>,
-    /// Writes transfers into the audit trail, once there is a service.
+    /// Records transfers in the audit trail. Unset until the service has started.
     terms_witness: OnceLock<TermsWitness>,
 }
 
@@ -84,24 +84,25 @@ impl Custody {
         }
     }
 
-    /// Has the audit trail keep up with new barrier terms.
+    /// Registers the audit trail, so that it moves to new barrier key terms.
     pub(crate) fn look_after(&self, trail: Arc<NodeTrail>) {
-        // There is one trail in a node.
+        // A node has only one trail.
         let _first = self.trail.set(trail);
     }
 
-    /// Has every transfer of the terms told.
+    /// Registers the callback for transfers of the barrier key terms to a peer.
     pub(crate) fn tell_transfers(&self, witness: impl Fn(NodeId, SocketAddr) + Send + Sync + 'static) {
-        // There is one service in a node.
+        // A node has only one service.
         let _first = self.terms_witness.set(Box::new(witness));
     }
 
-    /// Resolves when the node is to seal itself.
+    /// Resolves when the node has been asked to seal itself.
     pub(crate) async fn sealing(&self) {
         self.sealing.cancelled().await;
     }
 
-    /// The keyring that all nodes have: that of the state, or, before the first change, that of the operator.
+    /// Returns the cluster's keyring: the one in the state or, if it has never changed, the one that `operator init`
+    /// created.
     fn keyring(&self, current: Option<&state::Keyring>) -> Result<Keyring, String> {
         match current {
             Some(current) => Keyring::decode(&current.sealed).map_err(|error| with_causes(&error)),
@@ -185,7 +186,7 @@ impl Custody {
     }
 }
 
-/// A refusal, with the options that give what is missing.
+/// Appends to an error message the options that supply the missing providers.
 fn and_options<'a>(why: String, missing: impl IntoIterator<Item = &'a ProviderName>, joint: &str) -> String {
     let options = providers::options_for(missing);
     if options.is_empty() { why } else { format!("{why}. Give {}", options.join(joint)) }
@@ -223,16 +224,16 @@ impl KeyCustody for Custody {
         let known: Vec<ProviderName> = keyring.providers().cloned().collect();
         let Changed { at_hand, shares } = self.change(&mut keyring, change, given, &mut terms)?;
         let sealed = keyring.encode();
-        // The bytes that nodes will read are checked, not the keyring in memory: they replace the ones that nodes can
-        // open now.
+        // Verify the encoded bytes rather than the in-memory keyring, because they will replace a keyring that the
+        // nodes can unseal.
         let read = Keyring::decode(&sealed).map_err(|error| with_causes(&error))?;
         let (mut opens, mut failed) = (false, Vec::new());
         for report in read.verify(&at_hand.refs()) {
             match report.outcome {
                 Ok(()) => opens = true,
                 Err(VerifyError::NotAtHand) => {}
-                // The wrap is as it was. A token that is away, or a passphrase of another wrap, does not prevent the
-                // change.
+                // This wrapped key is unchanged, so an unavailable token or a passphrase meant for another provider
+                // does not block the change.
                 Err(error) if known.contains(&report.name) && !matches!(change, KeyringChange::RotateRoot) => {
                     failed.push(format!("{}: {}", report.name, with_causes(&error)));
                 }
@@ -292,7 +293,7 @@ impl TermKeeper for Custody {
     }
 }
 
-/// Refuses a keyring that more terms than this one would make too long for a new provider.
+/// Rejects a keyring whose barrier key terms leave too little space for a new provider.
 fn must_have_room(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
     let bytes = keyring.encode().len() + chain.len();
     if bytes <= limits::KEYRING_BYTES - ROOM_FOR_PROVIDERS {
@@ -312,7 +313,8 @@ impl consensus::Custody for Custody {
         let _one = self.file.lock().unwrap_or_else(PoisonError::into_inner);
         let held = keep(self.cluster, &self.keys.keyring, keyring)?;
         if let Err(error) = self.barrier.admit_chain(&keyring.terms) {
-            // The terms before the chain's are gone everywhere but here. What opens the root key opens its terms too.
+            // The terms that precede the chain have been retired on all other nodes. A provider that unwraps the root
+            // key can still unseal the new keyring's terms directly.
             let at_hand = AtHand::unattended(&self.keys);
             let unsealed = held.unseal(&at_hand.refs()).map_err(|_| io::Error::other(error))?;
             self.barrier.adopt(&unsealed.barrier);
@@ -353,11 +355,12 @@ impl consensus::Custody for Custody {
     }
 }
 
-/// Keeps the keyring that a peer gave together with the terms in `barrier`, before they are used: what they seal must
-/// be readable after the next start too.
+/// Persists the keyring that a peer sent along with the key terms in `barrier`. Call this before using the terms, so
+/// that what they encrypt is still readable after a restart.
 ///
 /// # Errors
-/// The keyring cannot be written, or lacks the term that would seal: the peer was about to take another one.
+/// Fails if the keyring cannot be written, or if it lacks the active term because the peer was about to replace its
+/// keyring.
 pub(crate) fn keep_given(
     cluster: ClusterId,
     path: &Path,
@@ -376,9 +379,11 @@ pub(crate) fn keep_given(
     }
 }
 
-/// Puts a keyring that came from the cluster in the place of the node's file, durably, if it is a newer one; the one
-/// that is there then. At a start the log is applied again from the checkpoint on, so older ones come by, which must
-/// not replace what opens the rest.
+/// Durably replaces the node's keyring file with a keyring from the cluster, if that is newer. Returns the keyring that
+/// is now on disk.
+///
+/// Log replay at startup passes in older keyrings, which must not replace the one needed to decrypt the rest of the
+/// data.
 pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) -> io::Result<Keyring> {
     let new = Keyring::decode(&keyring.sealed).map_err(io::Error::other)?;
     if new.cluster() != cluster {
@@ -395,7 +400,7 @@ pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) ->
     if let Some(old) = old.clone().filter(is_older) {
         return Ok(old);
     }
-    // First, so that the file is known by its number from the moment that it is there.
+    // Record the revision first, so that it is known as soon as the file exists.
     Revision::note(path, old.as_ref(), &new, keyring.revision)?;
     new.store(path).map_err(io::Error::other)?;
     Revision::settle(path, &new, keyring.revision);
@@ -403,8 +408,8 @@ pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) ->
     Ok(new)
 }
 
-/// The reason why the keyring file of a node should be replaced by that of its peers; `None` if there is none. The file
-/// cannot be read, or it is not the one that the node has put there, as an older copy would be.
+/// Returns why the node should fetch its keyring from its peers, if peer unseal is enabled: the file is unreadable, or
+/// it is not the one that the node last wrote, such as an older copy.
 pub(crate) fn peers_should_replace(keys: &Keys) -> Option<String> {
     if !keys.peer_unseal {
         return None;
@@ -418,18 +423,17 @@ pub(crate) fn peers_should_replace(keys: &Keys) -> Option<String> {
     }
 }
 
-/// Tells whether a keyring is another one than the node has put there, as an older copy would be.
+/// Returns whether a keyring differs from the one that the node last wrote, as a restored older copy would.
 pub(crate) fn is_put_back(path: &Path, keyring: &Keyring) -> bool {
     let noted = Revision::all(path);
     !noted.is_empty() && noted.iter().all(|noted| noted.digest != digest(keyring))
 }
 
-/// The number of a keyring, in a file beside it: a JSON line each for the one that is there and the one that is about
-/// to take its place. A line names the keyring's content, so that it never speaks of another one.
+/// A keyring's revision, stored in a file next to it. The file has one JSON line for the current keyring and one for
+/// its pending replacement. Each line includes the keyring's digest, so it cannot be mistaken for another keyring's.
 #[derive(Serialize, Deserialize)]
 struct Revision {
     revision: u64,
-    /// Of the keyring.
     digest: String,
 }
 
@@ -445,13 +449,13 @@ impl Revision {
         text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
 
-    /// The number of that keyring, if it is known.
+    /// Returns the recorded revision of `keyring`, if any.
     fn of(path: &Path, keyring: &Keyring) -> Option<u64> {
         let digest = digest(keyring);
         Self::all(path).into_iter().find(|noted| noted.digest == digest).map(|noted| noted.revision)
     }
 
-    /// Notes the number of a keyring that is about to take the place of `old`.
+    /// Records the revision of a keyring that is about to replace `old`.
     fn note(path: &Path, old: Option<&Keyring>, new: &Keyring, revision: u64) -> io::Result<()> {
         let old = old.and_then(|old| Some(Self { revision: Self::of(path, old)?, digest: digest(old) }));
         let mut text = String::new();
@@ -462,8 +466,8 @@ impl Revision {
         files::replace(&Self::path(path), Access::Private, text.as_bytes()).map_err(io::Error::other)
     }
 
-    /// Notes the number of the keyring that is there now, and of no other: the one before would be an older copy.
-    /// Without space for it, such a copy is not told apart.
+    /// Records only the current keyring's revision, so that the previous keyring counts as a stale copy. If the write
+    /// fails, for example on a full disk, such a copy goes undetected.
     fn settle(path: &Path, keyring: &Keyring, revision: u64) {
         if matches!(&Self::all(path)[..], [only] if only.digest == digest(keyring)) {
             return;
@@ -474,7 +478,7 @@ impl Revision {
     }
 }
 
-/// The checksum that ends a keyring's encoding.
+/// Returns the checksum at the end of a keyring's encoding.
 fn digest(keyring: &Keyring) -> String {
     let encoded = keyring.encode();
     hex::encode(encoded.last_chunk::<32>().map_or(&[][..], <[u8; 32]>::as_slice))
@@ -530,14 +534,14 @@ mod tests {
         assert_eq!(kept(&root), *root.sealed);
         assert_eq!(kept(&term), *root.sealed, "one with the old root key");
         assert_eq!(kept(&revision(0, &first)), *root.sealed, "one with fewer terms");
-        // A file that was put back from a copy is replaced, and one with fewer terms never comes in its place.
+        // A restored older copy is replaced, but never by a keyring with fewer terms.
         std::fs::write(&path, &term.sealed).unwrap();
         assert_eq!(kept(&revision(0, &first)), *term.sealed);
         assert_eq!(kept(&root), *root.sealed);
         assert!(keep(ClusterId([8; 16]), &path, &root).is_err());
     }
 
-    /// The crash is between the note and the file, the one place where there can be one.
+    /// Simulates a crash between writing the revision file and the keyring, which is the only intermediate state.
     #[test]
     fn a_crash_before_the_file_is_replaced_lets_no_older_one_take_its_place() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,7 +1,12 @@
-//! The file with the facts about its peers that a node needs while it is sealed and can open neither its state nor a
-//! barrier term. It holds, in the clear, the members, which the node may ask for the terms and names to operators, the
-//! public keys of the terms, by which it knows members and terms, and the facts by which it takes their certificates.
-//! None of it is secret. A wrong address does no harm: a peer is known by its certificate.
+//! `peers.json`: what a sealed node needs to know about its peers, since it can decrypt neither its state nor a barrier
+//! key term.
+//!
+//! The file is plaintext and holds nothing secret:
+//! * the members, which the node can ask for the key terms and lists for operators;
+//! * the public keys of the key terms, which authenticate members and terms;
+//! * the CAs and pinned keys that verify peer certificates.
+//!
+//! A wrong address is harmless, because peers are authenticated by certificate.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,19 +17,19 @@ use files::Access;
 use serde::{Deserialize, Serialize};
 use types::NodeId;
 
-/// Pause between two looks at the members and the terms.
+/// How often to check for changes to the members and the key terms.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Bytes of the file that are read.
+/// The size limit of the file. A larger file is ignored.
 const MAX_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Content {
     members: BTreeMap<u64, String>,
-    /// Client ports of the members; older files lack them.
+    /// The members' client addresses. Missing from older files.
     #[serde(default)]
     clients: BTreeMap<u64, String>,
     terms: BTreeMap<u32, String>,
-    /// Authorities of nodes, PEM, and the pinned keys of each node; older files lack them.
+    /// The node CAs in PEM, and each node's pinned keys. Missing from older files.
     #[serde(default)]
     node_ca: String,
     #[serde(default)]
@@ -33,7 +38,7 @@ struct Content {
 
 impl Content {
     fn parse(text: &str) -> serde_json::Result<Self> {
-        // The first format had the addresses only.
+        // The original format contained only the addresses.
         let addresses = || serde_json::from_str(text).map(|members| Self { members, ..Self::default() });
         serde_json::from_str(text).or_else(|_| addresses())
     }
@@ -74,8 +79,7 @@ fn path(data_dir: &Path) -> PathBuf {
     data_dir.join("peers.json")
 }
 
-/// The peers as the node knew them last, with the addresses of the configuration in place of the members' own; none
-/// when there is no file.
+/// Returns the last known peers, with the `dial` overrides applied. Returns none if the file is missing or invalid.
 pub(crate) fn read(data_dir: &Path, dial: &BTreeMap<NodeId, String>) -> KnownPeers {
     let path = path(data_dir);
     let is_small = std::fs::metadata(&path).is_ok_and(|metadata| metadata.len() <= MAX_BYTES);
@@ -87,7 +91,7 @@ pub(crate) fn read(data_dir: &Path, dial: &BTreeMap<NodeId, String>) -> KnownPee
     known
 }
 
-/// Keeps the file abreast of the membership, the keyring and the certificates, for ever.
+/// Keeps the file in sync with the membership, the keyring and the certificates. Never returns.
 pub(crate) async fn keep(replica: Replica, data_dir: PathBuf) {
     let mut written = KnownPeers::default();
     loop {
@@ -96,7 +100,7 @@ pub(crate) async fn keep(replica: Replica, data_dir: PathBuf) {
     }
 }
 
-/// Writes the peers down if they are others than those that were written last. Answers the content of the file.
+/// Writes the file if the peers differ from `written`. Returns what the file now contains.
 pub(crate) fn note(replica: &Replica, data_dir: &Path, written: KnownPeers) -> KnownPeers {
     let known = replica.known_peers(&written);
     if known.members.is_empty() || known == written {
@@ -114,10 +118,7 @@ pub(crate) fn note(replica: &Replica, data_dir: &Path, written: KnownPeers) -> K
     }
 }
 
-/// Forgets the peers of a node whose place another one takes.
-///
-/// # Errors
-/// When the file cannot be removed.
+/// Removes the file when a new node replaces the previous one.
 pub(crate) fn forget(data_dir: &Path) -> anyhow::Result<()> {
     let path = path(data_dir);
     if path.exists() { files::remove(&path) } else { Ok(()) }

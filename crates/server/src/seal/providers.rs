@@ -1,4 +1,4 @@
-//! The root-key providers of a node: those of its configuration, and those that an operator's credentials make.
+//! A node's root key providers: those in its configuration, and those built from an operator's passphrases or shares.
 
 use std::fmt;
 use std::path::Path;
@@ -19,14 +19,14 @@ const WAITS_FOR_PASSPHRASE: &str = "waits for a passphrase: `conclave operator u
 const WAITS_FOR_SHARES: &str = "waits for shares: `conclave operator unseal --with-shares`";
 const WAITS_FOR_EITHER: &str = "waits for a passphrase or for shares: `conclave operator unseal --with-passphrase` or \
                                 `--with-shares`";
-/// The fate of a provider of the configuration that the keyring does not know, such as a wrong keyfile.
+/// The message for a configured provider that is not in the keyring, such as the wrong keyfile.
 const REFUSED: &str = "in this node's configuration was refused: the keyring has no such provider";
 
-/// Providers that are at hand, and why others are not.
+/// The providers that are available, and why the others are not.
 #[derive(Default)]
 pub struct AtHand {
     pub providers: Vec<Box<dyn RootKeyProvider>>,
-    /// The reasons why configured providers could not be used, with the causes.
+    /// The errors of configured providers that could not be loaded.
     pub(crate) failures: Vec<String>,
 }
 
@@ -37,7 +37,7 @@ impl fmt::Debug for AtHand {
 }
 
 impl AtHand {
-    /// The providers of the configuration that open by themselves.
+    /// Loads the configured providers that need no operator input.
     pub(crate) fn unattended(keys: &Keys) -> Self {
         let mut at_hand = Self::default();
         if let Some(keyfile) = keyfile(keys) {
@@ -56,21 +56,21 @@ impl AtHand {
         }
     }
 
-    /// The same, and the providers that an operator's credentials make. Every passphrase is tried by every passphrase
-    /// provider of the keyring.
+    /// Returns the unattended providers plus those built from an operator's credentials. Every passphrase is tried
+    /// against every passphrase provider in the keyring.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Describes the invalid credential.
     pub(crate) fn with(keys: &Keys, keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
         let mut at_hand = Self::unattended(keys);
         at_hand.add(keyring, given)?;
         Ok(at_hand)
     }
 
-    /// Only the providers that an operator's credentials make.
+    /// Returns only the providers built from an operator's credentials.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Describes the invalid credential.
     pub fn given(keyring: &Keyring, given: &[Given]) -> Result<Self, String> {
         let mut at_hand = Self::default();
         at_hand.add(keyring, given)?;
@@ -102,7 +102,7 @@ impl AtHand {
             return Err("the keyring has no provider for this passphrase".to_owned());
         }
         for name in names {
-            // A wrap that is opened names its own cost, and a new one keeps it.
+            // The default cost is unused: a wrapped key stores its own cost, and rewrapping preserves it.
             let made = Passphrase::any_of(name.id.clone(), candidates.clone(), PassphraseCost::default());
             self.providers.push(Box::new(made.map_err(|error| with_causes(&error))?));
         }
@@ -125,22 +125,23 @@ impl AtHand {
     }
 }
 
-/// The set that shares must belong to: their own if the keyring has it, else the keyring's only one, so that foreign
-/// shares are named as such.
+/// Returns the set that shares must belong to: their own if the keyring has it, and otherwise the keyring's first set,
+/// so that foreign shares are reported as such.
 pub(crate) fn expected_set(keyring: &Keyring, found: ShareSet) -> Option<ShareSet> {
     let sets = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);
     let sets: Vec<ShareSet> = sets.filter_map(|name| ShareSet::of_provider_id(&name.id)).collect();
     if sets.contains(&found) { Some(found) } else { sets.first().copied() }
 }
 
-/// The options by which a command takes the credentials of these providers; empty where none of them needs an operator.
+/// Returns the command-line options that supply credentials for these providers. Empty if none of them needs an
+/// operator.
 pub(crate) fn options_for<'a>(providers: impl IntoIterator<Item = &'a ProviderName>) -> Vec<&'static str> {
     let kinds: Vec<ProviderKind> = providers.into_iter().map(|name| name.kind).collect();
     let options = [(ProviderKind::Passphrase, "`--with-passphrase`"), (ProviderKind::Shamir, "`--with-shares`")];
     options.into_iter().filter(|(kind, _)| kinds.contains(kind)).map(|(_, option)| option).collect()
 }
 
-/// The reason why nothing at hand opens a keyring, and the command that helps if an operator is needed.
+/// Explains why no available provider can unseal a keyring, including the command to run if an operator is needed.
 pub(crate) fn why_closed(keyring: &Keyring, error: &UnsealError, failures: &[String]) -> String {
     let has = |kind| keyring.providers().any(|name| name.kind == kind);
     let waits_for = match (has(ProviderKind::Passphrase), has(ProviderKind::Shamir)) {
@@ -155,7 +156,7 @@ pub(crate) fn why_closed(keyring: &Keyring, error: &UnsealError, failures: &[Str
             std::iter::once(waits_for.to_owned()).chain(refused).collect()
         }
         (UnsealError::Providers(_), Some(waits_for)) => format!("{waits_for}; {}", with_causes(error)),
-        // Each of them is named with its reason.
+        // Each failure already names its provider and cause.
         (UnsealError::NoProvider { configured, .. }, None) if configured.is_empty() && !failures.is_empty() => {
             return failures.join("; ");
         }
@@ -164,11 +165,8 @@ pub(crate) fn why_closed(keyring: &Keyring, error: &UnsealError, failures: &[Str
     failures.iter().fold(why, |all, failure| format!("{all}; {failure}"))
 }
 
-/// Returns the barrier terms of the node with a configuration, unsealed without an operator, and the days for which it
-/// keeps audit records.
-///
-/// # Errors
-/// A configuration or a keyring that cannot be read, or the reasons why nothing opens the keyring.
+/// Unseals the barrier key terms of the node with the given configuration file, without operator input. Also returns
+/// the node's audit retention in days.
 pub fn barrier(config: &Path) -> anyhow::Result<(Barrier, u32)> {
     let Config { keys, audit, storage, .. } = Config::load(config)?;
     let keyring = Keyring::load(&keys.keyring)?;
@@ -178,7 +176,7 @@ pub fn barrier(config: &Path) -> anyhow::Result<(Barrier, u32)> {
     Ok((unsealed.with_context(failed)?.barrier, audit.options(&storage).days))
 }
 
-/// The keyfile of the configuration, if there is one and no other user can read it.
+/// Loads the configured keyfile, if any. Rejects one that other users can read.
 pub(crate) fn keyfile(keys: &Keys) -> Option<anyhow::Result<Keyfile>> {
     if let Some(path) = &keys.keyfile {
         return Some(open_keyfile(path));
@@ -197,11 +195,8 @@ fn open_keyfile(path: &Path) -> anyhow::Result<Keyfile> {
     })
 }
 
-/// Refuses files of the configuration that others can read: that is a mistake in the node's set-up, which another
-/// provider should not hide.
-///
-/// # Errors
-/// With the command that helps.
+/// Rejects a keyfile or PIN file that other users can read. Another working provider must not mask this
+/// misconfiguration.
 pub(crate) fn must_be_private(keys: &Keys) -> anyhow::Result<()> {
     let pin_file = keys.pkcs11.as_ref().map(|token| &token.pin_file);
     let files = [keys.keyfile.as_ref(), pin_file].into_iter().flatten();

@@ -1,10 +1,9 @@
-//! The certificates of root, as a sealed node knows them: it cannot read the state, which holds their bindings.
+//! Lets a sealed node recognize root's client certificates, although it cannot read their bindings in the state.
 //!
-//! The file lies beside the keyring and holds salted digests of the certificates' URIs, since no name that a person has
-//! given may lie readable in a node's data. A task that follows the state replaces the file when root's bindings or the
-//! keyring change, and the node writes it once more when it ends. So only a node that is killed within milliseconds of
-//! a change has the earlier list. The file names the log index of its state, because a start applies older states
-//! first.
+//! A file next to the keyring holds salted digests of the certificate URIs, because no user-supplied name may be
+//! readable in a node's data. A background task rewrites the file when root's bindings or the keyring change, and the
+//! node writes it once more at shutdown. The list is therefore stale only if the node is killed within milliseconds of
+//! a change. The file records the log index of its state, because log replay at startup passes through older states.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,25 +19,25 @@ use sha2::{Digest, Sha256};
 use state::{Binding, CertificateName, Holder, State};
 use types::ClusterId;
 
-/// Pause after each look at the bindings, of which there may be many.
+/// The minimum interval between scans of the bindings, which can be numerous.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Time after which the file is compared again, also when no binding has changed: a new keyring tells of none, and a
-/// disk that was full may have space.
+/// How often to recheck even if no binding has changed. A keyring change sends no notification, and a full disk may
+/// have space again.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Bytes of the file that are read.
+/// The size limit of the file.
 const MAX_BYTES: u64 = 1 << 20;
 const SALT_BYTES: usize = 16;
 
-/// Content of the file.
+/// The contents of the file.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Noted {
     cluster: String,
-    /// Log index of the state that it was made of.
+    /// The log index of the state that the list came from.
     index: u64,
-    /// Revision of the keyring in that state, 0 before the first one that came through the log.
+    /// The keyring revision in that state, or 0 if no keyring has been replicated yet.
     keyring: u64,
     salt: String,
-    /// Digests of the URIs, in order.
+    /// The sorted digests of the URIs.
     certificates: Vec<String>,
 }
 
@@ -50,7 +49,7 @@ impl Noted {
         Self { cluster: cluster.to_string(), index, keyring, salt, certificates }
     }
 
-    /// Reads the file; `None` when there is none.
+    /// Reads the file, or returns `None` if it does not exist.
     fn read(path: &Path) -> anyhow::Result<Option<Self>> {
         let length = match std::fs::metadata(path) {
             Ok(metadata) => metadata.len(),
@@ -75,17 +74,15 @@ fn digest(salt: &str, uri: &str) -> String {
     hex::encode(Sha256::new().chain_update(salt).chain_update(uri).finalize())
 }
 
-/// The file beside a keyring.
+/// Returns the file's path, next to the keyring.
 fn path(keyring: &Path) -> PathBuf {
     keyring.with_extension("root-certificates")
 }
 
-/// Returns whether a client is root of the cluster, as far as a node knows that is sealed. Without the file, which
-/// older versions did not write and a node has only once it has joined, it is the certificate that `operator init` has
-/// made.
+/// Returns whether a client is the cluster's root, as far as a sealed node can tell.
 ///
-/// # Errors
-/// A file that cannot be read.
+/// Older versions did not write the file, and a node has none until it joins. Without the file, root is the certificate
+/// that `operator init` issued.
 pub(crate) fn is_root(keyring: &Path, cluster: ClusterId, client: &ClientIdentity) -> anyhow::Result<bool> {
     let noted = Noted::read(&path(keyring))?;
     Ok(match noted {
@@ -94,10 +91,10 @@ pub(crate) fn is_root(keyring: &Path, cluster: ClusterId, client: &ClientIdentit
     })
 }
 
-/// The URIs that authenticate the root of the cluster: that of its first account.
+/// Returns the URIs that authenticate the cluster's root, which is the root user of the first account.
 fn uris(state: &State) -> Vec<Arc<str>> {
     let is_root = |holder: &Holder| matches!(holder, Holder::Root(account) if state.is_first_account(*account));
-    // Fronts do not say which authority has signed, so a binding to one of them authenticates nobody.
+    // The API frontends do not report the issuing CA, so a binding that is pinned to a CA authenticates nobody.
     let bindings = state.bindings(None).filter(|binding| binding.pinned_ca.is_none() && is_root(&binding.holder));
     let uri = |binding: &'_ Arc<Binding>| match &binding.name {
         CertificateName::Uri(uri) => Some(uri.clone()),
@@ -106,10 +103,7 @@ fn uris(state: &State) -> Vec<Arc<str>> {
     bindings.filter_map(uri).collect()
 }
 
-/// Replaces the file if the state says otherwise; durable on return.
-///
-/// # Errors
-/// When it cannot be written.
+/// Durably rewrites the file if it is out of date.
 pub(crate) fn note(keyring: &Path, cluster: ClusterId, published: &Published) -> anyhow::Result<()> {
     let (state, index) = (&published.state, published.applied_index);
     let uris = uris(state);
@@ -118,9 +112,9 @@ pub(crate) fn note(keyring: &Path, cluster: ClusterId, published: &Published) ->
     }
     let path = path(keyring);
     let revision = state.keyring().map_or(0, |keyring| keyring.revision);
-    // A file that cannot be read is replaced.
+    // An unreadable file is replaced.
     let noted = Noted::read(&path).unwrap_or_default().filter(|noted| noted.cluster == cluster.to_string());
-    // At a start the log is applied again from the checkpoint on, so older states come by.
+    // Log replay at startup passes through older states, which must not overwrite the file.
     let is_newer = |noted: &Noted| noted.index > index;
     let is_same = |noted: &Noted| noted.keyring == revision && noted.names_exactly(&uris);
     if noted.is_some_and(|noted| is_newer(&noted) || is_same(&noted)) {
@@ -132,7 +126,7 @@ pub(crate) fn note(keyring: &Path, cluster: ClusterId, published: &Published) ->
     Ok(())
 }
 
-/// Keeps the file abreast of the state for as long as the replica runs.
+/// Keeps the file in sync with the state until the replica stops.
 pub(crate) async fn keep(mut changes: AccessChanges, keyring: PathBuf, cluster: ClusterId) {
     loop {
         let (published, keyring) = (changes.current(), keyring.clone());

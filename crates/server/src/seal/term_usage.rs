@@ -1,13 +1,14 @@
-//! The number of records that were sealed under a barrier term, over restarts, and the term that the data needs.
+//! Persists the number of encryptions under the active barrier key term, and the term that is required to read the
+//! data.
 //!
-//! The barrier counts in memory. A higher number is on disk before the barrier reaches it, and a start goes on from
-//! that number. So a node never counts fewer records than it has sealed, and a start costs [`AHEAD`] records at most. A
-//! term of which nothing is written down began within [`LOOK_EVERY`] before the last end.
+//! The encryption barrier counts in memory. A higher count is persisted before the barrier reaches it, and a restart
+//! resumes from that count. A node therefore never undercounts, and a restart overcounts by at most [`AHEAD`]. A term
+//! without a persisted count became active within [`LOOK_EVERY`] before the process last exited.
 //!
-//! Beside the count stands the newest term that the last checkpoint is sealed under. A start compares the keyring with
-//! it before it opens or changes anything, so that an older keyring is named as such and not taken for damage. A
-//! keyring that ends with that term is enough: the log hands on the newer ones. The term is written down before a
-//! checkpoint is sealed under it.
+//! The file also stores the newest term under which the last checkpoint is encrypted. Startup compares the keyring with
+//! it before decrypting or modifying anything, so that an outdated keyring is reported as such and not mistaken for
+//! corruption. A keyring that ends with that term is sufficient, because the Raft log supplies the newer ones. The term
+//! is persisted before a checkpoint is encrypted under it.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -23,25 +24,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::startup::diagnosis;
 
-/// Records that are counted in advance.
+/// Number of encryptions that are reserved in advance.
 const AHEAD: u64 = 1 << 22;
-/// Pause between two looks at the count. Far fewer than [`AHEAD`] records are sealed in that time.
+/// Interval between checks of the count. Far fewer than [`AHEAD`] records are encrypted in that time.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Bytes of the file that are read.
+/// A larger file is ignored.
 const MAX_BYTES: u64 = 4 << 10;
 
-/// Content of the file.
+/// The contents of `term-count.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Reserved {
     term: u32,
     records: u64,
-    /// The newest term that the last checkpoint is sealed under. A keyring that ends with it leads to the later ones,
-    /// which the log hands on. Files of older versions lack it; there it counts as `term`.
+    /// The newest term under which the last checkpoint is encrypted. A keyring that ends with this term obtains the
+    /// later ones from the Raft log. Absent in files of older versions, where it defaults to `term`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     needed: Option<u32>,
 }
 
-/// The count of the active term of a barrier.
+/// Keeps the persisted encryption count ahead of the encryption barrier's in-memory count.
 pub(crate) struct TermCount {
     path: PathBuf,
     barrier: Arc<Barrier>,
@@ -49,10 +50,10 @@ pub(crate) struct TermCount {
     counted: Mutex<Counted>,
 }
 
-/// Numbers that the file has, or is about to have.
+/// In-memory copy of the persisted counts.
 struct Counted {
     reserved: Reserved,
-    /// The count of a newer term than the keyring holds, which the log is about to hand on.
+    /// The persisted count of a term that the keyring lacks and that the Raft log is about to supply.
     newer: Option<Reserved>,
 }
 
@@ -60,31 +61,29 @@ fn path(data_dir: &Path) -> PathBuf {
     data_dir.join("term-count.json")
 }
 
-/// Refuses a keyring that lacks terms which the data is sealed under. It reads one file and changes nothing.
+/// Checks that the keyring has the terms under which the data is encrypted. Reads one file and modifies nothing.
 ///
 /// # Errors
-/// With the file that has to be copied.
+/// Fails if the keyring is outdated. The error names the file to copy.
 pub(crate) fn must_have_terms(data_dir: &Path, keyring: &Path, newest_term: u32) -> anyhow::Result<()> {
     let needed = read(&path(data_dir)).map_or(0, |reserved| reserved.needed.unwrap_or(reserved.term));
     anyhow::ensure!(needed <= newest_term, diagnosis::older_keyring(keyring, needed));
     Ok(())
 }
 
-/// Removes the count, which was of another node.
-///
-/// # Errors
-/// When it cannot be removed.
+/// Removes the count file, which belonged to a different node.
 pub(crate) fn forget(data_dir: &Path) -> anyhow::Result<()> {
     let path = path(data_dir);
     if path.exists() { files::remove(&path) } else { Ok(()) }
 }
 
 impl TermCount {
-    /// Has the barrier count go on from the highest number that it can have reached, and reserves the next ones. It
-    /// must run before anything is sealed.
+    /// Resumes the barrier's count from the highest value that it may have reached, and reserves the next range. Must
+    /// run before anything is encrypted.
     ///
     /// # Errors
-    /// When it cannot be written down, except for want of space: a node starts on a full disk.
+    /// Fails if the reservation cannot be persisted, unless the disk is full: a node must be able to start on a full
+    /// disk.
     pub(crate) fn resume(data_dir: &Path, barrier: Arc<Barrier>) -> anyhow::Result<Self> {
         let path = path(data_dir);
         let (term, before) = (barrier.active_term(), read(&path));
@@ -110,7 +109,7 @@ impl TermCount {
         self.counted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps the file ahead of the count and abreast of the checkpoints, for ever.
+    /// Runs forever, keeping the file ahead of the count and up to date with checkpoints.
     pub(crate) async fn keep(self: Arc<Self>, replica: Replica) {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
@@ -134,10 +133,7 @@ impl TermCount {
         self.reserve(&mut counted, needed)
     }
 
-    /// Writes down that a checkpoint may need the active term, unless that is known.
-    ///
-    /// # Errors
-    /// When it cannot be written down.
+    /// Persists that a checkpoint may require the active term, unless that is already recorded.
     pub(crate) fn seals_checkpoint(&self) -> anyhow::Result<()> {
         let mut counted = self.lock();
         let active = Some(self.barrier.active_term());
@@ -147,7 +143,7 @@ impl TermCount {
         self.reserve(&mut counted, active)
     }
 
-    /// Has the count of a newer term go on once that term is active; false until then.
+    /// Resumes the persisted count of a newer term once that term is active. Returns false while it is not yet active.
     fn has_taken_newer(&self, counted: &mut Counted) -> bool {
         let active = self.barrier.active_term();
         if counted.newer.is_some_and(|newer| newer.term > active) {
@@ -159,8 +155,8 @@ impl TermCount {
         true
     }
 
-    /// The term that the last checkpoint is sealed under at least: that of the state's keyring, once the checkpoint
-    /// holds it.
+    /// Returns the term that the last checkpoint requires: the newest term of the replicated keyring, once the
+    /// checkpoint includes that keyring.
     fn needed(&self, counted: &Counted, replica: &Replica) -> Option<u32> {
         let noted = counted.reserved.needed;
         if noted == Some(self.barrier.active_term()) {
@@ -174,7 +170,7 @@ impl TermCount {
         Keyring::decode(&keyring.sealed).map_or(noted, |keyring| noted.max(Some(keyring.newest_term())))
     }
 
-    /// Returns whether another term is active, or half of the reserved numbers are used up.
+    /// Returns true if the active term has changed or half of the reservation is used up.
     fn is_short(&self, counted: &Counted) -> bool {
         let Reserved { term, records, .. } = counted.reserved;
         term != self.barrier.active_term() || self.barrier.sealed_by_active_term() + AHEAD / 2 > records
@@ -186,7 +182,7 @@ impl TermCount {
         let reserved = Reserved { term, records, needed };
         let bytes = serde_json::to_vec(&reserved)?;
         match files::replace(&self.path, Access::Private, &bytes) {
-            // A new file needs space, and the old one has a block of its own.
+            // Replacing the file needs free space, but the existing file already has a block allocated.
             Err(error) if files::is_out_of_space(&error) => overwrite(&self.path, &bytes).map_err(|_| error)?,
             replaced => replaced?,
         }
@@ -195,8 +191,8 @@ impl TermCount {
     }
 }
 
-/// Writes over the content of a file, which has less than a sector, so that a crash leaves the old content or the new
-/// one.
+/// Overwrites a file in place. The contents are smaller than a sector, so a crash leaves either the old or the new
+/// version.
 fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let file = OpenOptions::new().write(true).open(path)?;
     let length = usize::try_from(file.metadata()?.len()).unwrap_or(0).max(bytes.len());
@@ -306,7 +302,7 @@ mod tests {
         count.seals_checkpoint().unwrap();
         look(1).unwrap();
         barrier.adopt(&keyring.add_term(&first.root, now).unwrap());
-        // The log leads to the new term, until a checkpoint takes its place.
+        // The Raft log supplies the new term until a checkpoint replaces the log.
         look(1).unwrap();
         count.seals_checkpoint().unwrap();
         assert!(look(1).is_err());

@@ -1,7 +1,8 @@
-//! The record of the barrier terms that were given to peers: one JSON line a transfer, on disk before the terms leave.
+//! Logs and rate-limits transfers of barrier key terms to peers. Each transfer is one JSON line, which is synced before
+//! the keys are sent.
 //!
-//! The record is a file of the node and not an entry of the cluster's log: nothing else reads it, an entry would need a
-//! quorum, and the count of the last hour has to survive a restart in any case.
+//! This is a local file instead of a Raft log entry: nothing else reads it, an entry would need a quorum, and the count
+//! for the last hour must survive a restart regardless.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -14,24 +15,23 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use types::NodeId;
 
-/// Transfers to one node within [`WINDOW`].
+/// Maximum number of transfers to one node within [`WINDOW`].
 const TRANSFERS: usize = 4;
 const WINDOW: SignedDuration = SignedDuration::from_hours(1);
-/// The end of the file that is looked at, more than a window's transfers to all nodes of a cluster.
+/// How much of the end of the file is read. It covers more than one window of transfers to all nodes of a cluster.
 const TAIL_BYTES: u64 = 64 << 10;
 
 #[derive(Serialize, Deserialize)]
 struct Line {
-    /// As RFC 3339 has it.
+    /// RFC 3339 timestamp.
     at: String,
     node: u64,
     address: String,
 }
 
-/// The file.
 pub(crate) struct Transfers {
     path: PathBuf,
-    /// Held from the count to the record.
+    /// Makes checking the rate limit and appending atomic.
     one: Mutex<()>,
 }
 
@@ -40,7 +40,8 @@ impl Transfers {
         Self { path: data_dir.join("terms-given.jsonl"), one: Mutex::default() }
     }
 
-    /// Writes down that `node` is given the terms; false when it has had them too often.
+    /// Durably records a transfer to `node`. Returns false, and records nothing, if the node has reached the rate
+    /// limit.
     pub(crate) fn record(&self, node: NodeId, address: SocketAddr, now: Timestamp) -> io::Result<bool> {
         let _one = self.one.lock().unwrap_or_else(PoisonError::into_inner);
         let mut file = OpenOptions::new().create(true).read(true).append(true).mode(0o600).open(&self.path)?;
@@ -51,7 +52,7 @@ impl Transfers {
             return Ok(false);
         }
         let line = serde_json::to_string(&Line { at: now.to_string(), node: node.0, address: address.to_string() })?;
-        // A crash may have cut off the line before. It ends here, so that the new line is not taken for its rest.
+        // A crash may have truncated the previous line. Terminate it so that the new line is parsed separately.
         let end = if ends_in_the_middle(&mut file)? { "\n" } else { "" };
         file.write_all(format!("{end}{line}\n").as_bytes())?;
         file.sync_all()?;
@@ -60,7 +61,7 @@ impl Transfers {
     }
 }
 
-/// The last lines. One that a crash has cut off in the middle told of nothing: it was not synced.
+/// Reads the last lines. A line truncated by a crash is skipped: it was never synced, so no transfer took place.
 fn tail(file: &mut File) -> io::Result<Vec<Line>> {
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;

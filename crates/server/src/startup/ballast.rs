@@ -1,21 +1,21 @@
-//! Room for a start on a full disk: a file that a node gives up before it writes anything, and makes again once it
-//! runs.
+//! A ballast file that lets a node start on a full disk. The node deletes it before writing anything, and recreates it
+//! once it is running.
 //!
-//! A start replaces small files, and a new file needs space before the old one gives up its own.
+//! Startup replaces small files atomically, which needs space for the new file before the old one is freed.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-/// Bytes of the file: what a start writes beside the log, generously.
+/// The ballast size: comfortably more than startup writes, excluding the log.
 const BYTES: usize = 4 << 20;
 
 fn path(data_dir: &Path) -> PathBuf {
     data_dir.join("room")
 }
 
-/// Gives the room up.
+/// Deletes the ballast file to free its space.
 pub(crate) fn give_up(data_dir: &Path) {
     match fs::remove_file(path(data_dir)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -25,8 +25,8 @@ pub(crate) fn give_up(data_dir: &Path) {
     }
 }
 
-/// Makes the file again. Where there is no space for it, nothing is left of it, and what there is serves the next
-/// start.
+/// Recreates the ballast file. If it does not fit, the partial file is removed so that the remaining space is available
+/// to the next start.
 pub(crate) fn keep(data_dir: &Path) {
     let path = path(data_dir);
     let write = || -> io::Result<()> {

@@ -1,15 +1,15 @@
-//! The first start of the first node: it makes the cluster, of which it is the only member.
+//! Bootstraps a single-member cluster when the first node starts for the first time.
 //!
-//! `operator init` works offline, because a node's certificate names the cluster. So the first proposal, with the
-//! cluster's id, authorities and keyring, lies sealed in a file that only the first node gets. The file is removed once
-//! the proposal is applied: a node that lost its disk cannot start a second cluster. A crash before that is harmless.
-//! Raft is initialized once, and the proposal carries the same id each time, so it is applied once.
+//! `operator init` works offline, because node certificates contain the cluster ID. It encrypts the first proposal,
+//! with the cluster's ID, CAs and keyring, into a file that only the first node receives. The file is deleted once the
+//! proposal is applied, so a node that loses its disk cannot bootstrap a second cluster. A crash before that is
+//! harmless: Raft is initialized only once, and the proposal has a fixed ID, so it is applied only once.
 //!
-//! The cluster begins with the newest level that this node knows. The file names the first one, as the files of
-//! releases before levels do.
+//! The cluster starts at the newest level (cluster version) that this node supports. The file specifies the first
+//! level, like the files of releases that predate levels.
 //!
-//! A second file has the authorities by which the nodes renew their certificates. They need the second level, so they
-//! may have to wait for it.
+//! A second file holds the CAs that nodes use to renew their certificates. Storing them requires the second level, so
+//! the node may have to wait for it.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -21,12 +21,12 @@ use state::{AuthorityRole, Command, Refusal};
 use storage::codec::decode_proposal;
 use types::bootstrap::{AUTHORITIES_FILE, AUTHORITIES_NAME};
 
-/// Time for one attempt; without a quorum they go on.
+/// The timeout for one proposal. Attempts are repeated until there is a quorum.
 const ATTEMPT: Duration = Duration::from_secs(10);
-/// Pause after an attempt that failed, which may be at once.
+/// The delay between attempts, which can fail immediately.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Starts the cluster if the file is there, and gives it its first authorities.
+/// Bootstraps the cluster if the bootstrap file exists, and installs its initial CAs.
 pub(crate) async fn run(
     replica: &Replica,
     barrier: &Barrier,
@@ -47,7 +47,7 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// The file with the authorities.
+/// Returns the path of the CA file that accompanies a bootstrap file.
 fn beside(file: &Path) -> PathBuf {
     file.with_file_name(AUTHORITIES_FILE)
 }
@@ -74,7 +74,7 @@ async fn give_authorities(replica: &Replica, barrier: &Barrier, file: &Path) -> 
             break;
         }
         if state.cluster().is_some() && state.must_allow(&command).is_ok() {
-            // The next look at the state tells what came of it.
+            // The next iteration checks the state for the outcome.
             let _seen_there = replica.propose_own(command.clone(), ATTEMPT).await;
         }
         tokio::time::sleep(RETRY_PAUSE).await;
@@ -84,10 +84,7 @@ async fn give_authorities(replica: &Replica, barrier: &Barrier, file: &Path) -> 
     Ok(())
 }
 
-/// Looks whether a first node could start the cluster with its files, where it has them.
-///
-/// # Errors
-/// When a file cannot be read or opened.
+/// Checks that the bootstrap files, if present, can be read and decrypted.
 pub(crate) fn check(barrier: &Barrier, file: Option<&Path>) -> anyhow::Result<()> {
     let Some(file) = file else { return Ok(()) };
     let authorities = beside(file);
@@ -99,18 +96,18 @@ pub(crate) fn check(barrier: &Barrier, file: Option<&Path>) -> anyhow::Result<()
     Ok(())
 }
 
-/// Opens a file with a proposal, which is sealed under a name.
+/// Decrypts a proposal file that was encrypted under `name`.
 fn open(barrier: &Barrier, name: &[u8], file: &Path) -> anyhow::Result<Proposal> {
     let open = || anyhow::Ok(decode_proposal(&barrier.open(SealedKind::Bootstrap, name, &std::fs::read(file)?)?)?);
     open().with_context(|| format!("bootstrap file {}", file.display()))
 }
 
-/// Proposes once; false when the proposal has to be made again.
+/// Submits the proposal once. Returns `false` if it must be retried.
 async fn propose(replica: &Replica, proposal: &Proposal) -> anyhow::Result<bool> {
     match replica.propose(proposal.clone(), Instant::now() + ATTEMPT).await {
         Ok(receipt) => match receipt.outcome {
             Ok(_) => Ok(true),
-            // The proposal was applied before a restart of this node, and its result has been forgotten since.
+            // The proposal was applied before this node restarted, and its result is no longer cached.
             Err(_) if replica.local_state().state.cluster().is_some() => Ok(true),
             Err(Refusal::Api(error)) => Err(error.into()),
             Err(refusal) => Err(anyhow::anyhow!("the bootstrap was refused: {refusal:?}")),

@@ -1,4 +1,4 @@
-//! `server --check`: runs a start up to the point where it would write something, and reports the result.
+//! `server --check`: runs the startup sequence up to its first write, and reports the result.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -28,7 +28,7 @@ pub struct CheckReport {
 /// Reports whether the node can start and all of its settings can work.
 ///
 /// # Errors
-/// The defects of the configuration, or the reason why the node would stay sealed or could not bind a port.
+/// Fails if the configuration has defects, or if the node would stay sealed or could not bind a port.
 pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<CheckReport> {
     let Prepared { config, keeper, defects, mut warnings, .. } = prepared;
     let defects: Vec<String> = defects.iter().map(|defect| format!("{defect:#}")).collect();
@@ -48,10 +48,10 @@ pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<Ch
     Ok(CheckReport { node: config.node.id, warnings, level, levels })
 }
 
-/// Binds a port and releases it. Returns a warning if the port is in use, perhaps by this very node.
+/// Binds a port and releases it. Returns a warning if the port is in use, possibly by this node.
 ///
 /// # Errors
-/// This machine does not have the address, or this user may not bind the port.
+/// Fails if the address is not local or this user may not bind the port.
 fn in_use(name: &'static str, address: SocketAddr) -> anyhow::Result<Option<String>> {
     let is_in_use = |error: &anyhow::Error| {
         error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>()).any(|it| it.kind() == ErrorKind::AddrInUse)

@@ -1,4 +1,4 @@
-//! The message for a node that cannot start with its data: the reason, where it lies, and the way out.
+//! Explains why a node cannot start with its data: the cause, the affected store and the recovery steps.
 
 use std::path::{Path, PathBuf};
 
@@ -11,14 +11,14 @@ const WAY_OUT: &str = "Nothing that the cluster acknowledged is lost while a maj
                        or delete anything in it: give the machine a node with a new id, which `conclave server \
                        --rejoin` starts beside the old data; see \"Replace a node\" in deploy/README.md";
 
-/// Refusals of the system while the data is whole. The engine has no kinds of errors, so they are known by their texts.
+/// OS errors that do not indicate corruption. The storage engine has no error kinds, so they are matched by message.
 const REFUSALS: [(&str, &str); 3] = [
     ("Permission denied", "the user of this process may not use all files in it; `chown -R USER: DIRECTORY` helps"),
     ("No space left on device", "its disk is full. Free some space and start the node again"),
     ("Read-only file system", "its disk is read-only"),
 ];
 
-/// The message on a keyring that lacks a barrier term which the data is sealed under.
+/// Returns the message for a keyring that lacks a barrier key term needed to decrypt the data.
 pub(crate) fn older_keyring(keyring: &Path, needed: u32) -> String {
     let keyring = keyring.display();
     format!(
@@ -27,10 +27,10 @@ pub(crate) fn older_keyring(keyring: &Path, needed: u32) -> String {
     )
 }
 
-/// Names the reason and the way out.
+/// Adds the likely cause and the recovery steps to a startup error.
 pub(crate) fn not_started(error: StartError, data_dir: &Path, keyring: &Path) -> anyhow::Error {
     let text = with_causes(&error);
-    // The stores take what they cannot open for damage.
+    // The stores report anything that they cannot decrypt as corruption, so check for a missing term first.
     if let Some(term) = lacking_term(&text) {
         return anyhow::anyhow!("the node cannot start: {}", older_keyring(keyring, term));
     }
@@ -48,20 +48,20 @@ fn reason(error: &StartError, text: &str, data_dir: &Path) -> String {
     }
 }
 
-/// The term of a [`key_service::OpenError::UnknownTerm`], which Raft passes on as text.
+/// Extracts the term from a [`key_service::OpenError::UnknownTerm`], which Raft passes on as text.
 fn lacking_term(text: &str) -> Option<u32> {
     let (term, _) = text.split_once("names barrier term ")?.1.split_once(", which the keyring does not hold")?;
     term.parse().ok()
 }
 
-/// The store that holds something else than what was written into it.
+/// Returns the path of the corrupt store, if the error indicates corruption.
 fn damaged(error: &StartError, data_dir: &Path) -> Option<PathBuf> {
     match error {
         StartError::Log(LogError::Corrupt { .. } | LogError::Entry { .. }) => Some(data_dir.join("log")),
         StartError::State(
             StateStoreError::Engine { .. } | StateStoreError::EnginePanicked { .. } | StateStoreError::Damaged(_),
         ) => Some(data_dir.join("state")),
-        // Either store may be the wrong one of the two.
+        // Either store could be at fault.
         StartError::Gap { .. } | StartError::Raft(_) => Some(data_dir.to_owned()),
         _ => None,
     }

@@ -1,4 +1,4 @@
-//! Checks of ports, paths and file ownership, before a start opens or writes anything.
+//! Checks ports, paths and file ownership before startup opens or writes anything.
 
 use std::fs;
 use std::io;
@@ -16,7 +16,7 @@ use crate::config::Config;
 use crate::options::Options;
 use crate::tls::key_pair::RENEWED;
 
-/// Files that a start opens or replaces in a data directory. Other files there do not belong to the node.
+/// The files in the data directory that startup opens or replaces. Other files there do not belong to the node.
 const FILES: [&str; 11] = [
     "node",
     "keyring",
@@ -32,16 +32,16 @@ const FILES: [&str; 11] = [
 ];
 const DIRECTORIES: [&str; 3] = ["log", "state", "incoming"];
 const DIRECTORY_ACCESS: Access = Access::READ_OK.union(Access::WRITE_OK).union(Access::EXEC_OK);
-/// Name of the keyfile in the configuration.
+/// The keyfile's configuration key.
 const KEYFILE: &str = "[keys] keyfile";
 const BOOTSTRAP_FILE: &str = "[cluster] bootstrap_file";
-/// Files under these directories that are looked at.
+/// The maximum number of directory entries to check.
 const MOST_FILES: usize = 20_000;
 
-/// Looks at ports, paths and owners. Answers what works, but may not be meant.
+/// Checks ports, paths and ownership. Returns warnings about settings that work but may be unintended.
 ///
 /// # Errors
-/// What would end the start, with the command that helps.
+/// Returns the first problem that would prevent startup, with a command that fixes it.
 pub(crate) fn look(config: &Config, args: &Options) -> anyhow::Result<Vec<String>> {
     let metrics = config.metrics.listen.map(|address| ("[metrics] listen", address));
     let ports = [("[client] listen", config.client.listen), ("[peer] listen", config.peer.listen)];
@@ -62,7 +62,7 @@ pub(crate) fn look(config: &Config, args: &Options) -> anyhow::Result<Vec<String
     };
     ensure!(metadata.is_dir(), "[node] data_dir {} is not a directory", data_dir.display());
     let own = own_id();
-    // Root may use every file, and what it writes the node's own user could not use afterwards.
+    // Root can access every file, but the node's own user could not access the files that root writes.
     if own == 0 && metadata.uid() != 0 {
         let (shown, owner, file) = (data_dir.display(), user(metadata.uid()), quoted(&path_text(&args.config)));
         let more = match (args.rejoin, args.check) {
@@ -76,7 +76,7 @@ pub(crate) fn look(config: &Config, args: &Options) -> anyhow::Result<Vec<String
         );
     }
     must_be_usable(data_dir, own)?;
-    // Without the keyfile the node is sealed and says why; another provider may open it.
+    // An unreadable keyfile is not fatal: the node reports why it is sealed, and another provider may unseal it.
     let named = paths(config).into_iter().filter(|(name, _)| *name != KEYFILE).filter_map(|(_, path)| path);
     if let Some(refusal) = ownership::refusal(named.map(PathBuf::as_path), Access::READ_OK) {
         bail!("the node cannot read files that its configuration names: {refusal}");
@@ -97,17 +97,17 @@ fn ports_must_differ(ports: &[(&str, SocketAddr)]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Refuses a data directory with files that this user cannot use.
+/// Rejects a data directory with files that this user cannot access.
 fn must_be_usable(data_dir: &Path, own: u32) -> anyhow::Result<()> {
     may_use(data_dir, data_dir, DIRECTORY_ACCESS, own)?;
     FILES.iter().try_for_each(|name| may_use(data_dir, &data_dir.join(name), Access::READ_OK, own))?;
     trees_must_be_usable(data_dir, &DIRECTORIES, own)
 }
 
-/// Checks that this user can write the audit trail. A node that cannot still starts, but it serves no secrets.
+/// Checks that this user can write the audit trail. A node that cannot still starts, but serves no secrets.
 ///
 /// # Errors
-/// The first file that cannot be used, with the command that fixes it.
+/// Names the first inaccessible file and the command that fixes it.
 pub(crate) fn trail_must_be_usable(data_dir: &Path) -> anyhow::Result<()> {
     trees_must_be_usable(data_dir, &[crate::audit::trail::FOLDER], own_id())
 }
@@ -117,7 +117,7 @@ fn trees_must_be_usable(data_dir: &Path, names: &[&str], own: u32) -> anyhow::Re
     let mut left = MOST_FILES;
     while let Some(path) = directories.pop() {
         may_use(data_dir, &path, DIRECTORY_ACCESS, own)?;
-        // Files come and go in the directory of a node that runs.
+        // Ignore errors: files appear and disappear while a node is running.
         for entry in fs::read_dir(&path).into_iter().flatten().flatten() {
             let Some(fewer) = left.checked_sub(1) else { return Ok(()) };
             left = fewer;
@@ -131,7 +131,7 @@ fn trees_must_be_usable(data_dir: &Path, names: &[&str], own: u32) -> anyhow::Re
     Ok(())
 }
 
-/// Refuses an existing path that this user cannot access in the way that the node needs.
+/// Rejects an existing path to which this user lacks the required access.
 fn may_use(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyhow::Result<()> {
     let Err(error) = rustix::fs::access(path, access) else { return Ok(()) };
     let metadata = match fs::metadata(path) {
@@ -148,7 +148,7 @@ fn may_use(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyhow::Re
     );
 }
 
-/// The paths in the configuration.
+/// Returns the configured paths with their configuration keys.
 fn paths(config: &Config) -> [(&'static str, Option<&PathBuf>); 17] {
     let (syslog, https) = (config.audit.syslog.as_ref(), config.audit.https.as_ref());
     let (client, peer, keys) = (&config.client, &config.peer, &config.keys);

@@ -1,7 +1,7 @@
-//! The validity of a node's certificates: told in its log weeks before they end, and in its metrics.
+//! Monitors the expiry of a node's certificates, with log warnings weeks in advance and with metrics.
 //!
-//! Open connections outlive a certificate, and clients begin no new one without. So a node whose certificate has ended
-//! does not stop, and is lost with the next disturbance.
+//! An expired certificate blocks new connections but not established ones. The node therefore keeps running, and
+//! becomes unreachable only after the next disruption.
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -14,30 +14,30 @@ use net::ListenerStats;
 
 use crate::metrics::Sheet;
 
-/// Time before its end from which a certificate is told of that a person has to replace.
+/// How long before expiry to warn about a certificate that an operator must replace.
 const NOTICE: Duration = Duration::from_hours(30 * 24);
-/// A certificate that the node renews is told of in the last quarter of its life: it should have been renewed before.
+/// An automatically renewed certificate causes a warning in the last quarter of its lifetime, when renewal is overdue.
 const LAST_PART: u32 = 4;
 const DAY: Duration = Duration::from_hours(24);
 
-/// A certificate that the node goes by.
+/// A certificate that the node uses or trusts.
 #[derive(Clone, Debug)]
 pub(crate) struct Certificate {
-    /// The name in the metrics.
+    /// The label value in the metrics.
     pub(crate) name: &'static str,
     pub(crate) path: PathBuf,
     pub(crate) valid: RangeInclusive<SystemTime>,
     pub(crate) care: Care,
 }
 
-/// The care that a certificate needs before it ends.
+/// How a certificate is replaced before it expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Care {
     /// The node renews it.
     Own,
     /// An operator replaces its file.
     Replace,
-    /// An operator lets another authority take its place.
+    /// An operator introduces a successor CA, as the advice describes.
     Follow(&'static str),
 }
 
@@ -55,7 +55,7 @@ impl Care {
 }
 
 impl Certificate {
-    /// Time before the end from which it is told of.
+    /// Returns how long before expiry the warnings start.
     fn notice(&self) -> Duration {
         match self.care {
             Care::Own => self.valid.end().duration_since(*self.valid.start()).unwrap_or_default() / LAST_PART,
@@ -64,18 +64,18 @@ impl Certificate {
     }
 }
 
-/// The certificates in use, as the log and the metrics tell of them.
+/// The certificates in use, as reported in the log and the metrics.
 #[derive(Debug, Default)]
 pub(crate) struct Certificates {
     all: Mutex<Arc<[Certificate]>>,
-    /// True while a changed file cannot be used.
+    /// Whether a changed file could not be loaded.
     reload_failed: AtomicBool,
-    /// Counters of the client port; absent until it serves.
+    /// The client port's statistics. Unset until it is serving.
     clients: OnceLock<Arc<ListenerStats>>,
 }
 
 impl Certificates {
-    /// Tells of these from now on.
+    /// Replaces the set of monitored certificates.
     pub(crate) fn show(&self, all: Vec<Certificate>, reload_failed: bool) {
         *self.all.lock().unwrap_or_else(PoisonError::into_inner) = all.into();
         self.reload_failed.store(reload_failed, Ordering::Relaxed);
@@ -85,20 +85,17 @@ impl Certificates {
         self.all.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Has [`Self::ending_clients`] know the clients of a listener.
+    /// Registers the listener whose clients [`Self::ending_clients`] reports.
     pub(crate) fn count_clients(&self, stats: &Arc<ListenerStats>) {
         _ = self.clients.set(stats.clone());
     }
 
-    /// Clients that were seen lately and whose certificates end soon, by their URIs.
+    /// Returns the URIs and expiry times of recently seen clients whose certificates expire soon.
     pub(crate) fn ending_clients(&self, now: SystemTime) -> Vec<(Arc<str>, SystemTime)> {
         self.clients.get().map(|clients| clients.ending_clients(now)).unwrap_or_default()
     }
 
-    /// Looks whether all are valid that the node does not renew by itself.
-    ///
-    /// # Errors
-    /// The first one that is not, with its dates.
+    /// Checks that every certificate that is not renewed automatically is valid at `now`.
     pub(crate) fn must_be_valid(&self, now: SystemTime) -> anyhow::Result<()> {
         let wrong = |Certificate { path, valid, care, .. }: &Certificate| {
             not_at(now, path, valid).filter(|_| *care != Care::Own).map(|why| format!("{why}: {}", care.advice()))
@@ -106,7 +103,7 @@ impl Certificates {
         self.all().iter().find_map(wrong).map_or(Ok(()), |why| Err(anyhow::anyhow!(why)))
     }
 
-    /// Warnings of those that end soon.
+    /// Returns warnings about expired and expiring certificates.
     pub(crate) fn doubts(&self, now: SystemTime) -> Vec<String> {
         let told = |(Certificate { path, valid, care, .. }, days): (&Certificate, Option<u64>)| {
             let (path, end, advice) = (path.display(), date(*valid.end()), care.advice());
@@ -118,7 +115,7 @@ impl Certificates {
         ending(&self.all(), now).map(told).collect()
     }
 
-    /// Tells of those that are not valid yet, and once a day, for as long as the node runs, of those that end soon.
+    /// Logs certificates that are not yet valid, then logs expiring ones once a day. Never returns.
     pub(crate) async fn watch(self: Arc<Self>) {
         for Certificate { path, valid, .. } in beginning(&self.all(), SystemTime::now()) {
             let (certificate, begin) = (path.display(), date(*valid.start()));
@@ -136,7 +133,7 @@ impl Certificates {
         }
     }
 
-    /// The ends of the certificates in the text format of Prometheus.
+    /// Adds the certificate expiry and reload metrics to `sheet`.
     pub(crate) fn show_in(&self, sheet: &Sheet) {
         let (all, help) = (self.all(), "Time at which a certificate of this node ends.");
         let ends = all.iter().map(|Certificate { name, valid, .. }| (name, seconds(*valid.end()) as f64));
@@ -150,7 +147,7 @@ fn beginning(all: &[Certificate], now: SystemTime) -> impl Iterator<Item = &Cert
     all.iter().filter(move |certificate| *certificate.valid.start() > now)
 }
 
-/// Certificates that end soon, with the days that are left; `None` for one that has ended.
+/// Returns the expiring certificates with their remaining days, or with `None` if already expired.
 fn ending(all: &[Certificate], now: SystemTime) -> impl Iterator<Item = (&Certificate, Option<u64>)> {
     all.iter().filter_map(move |certificate| match certificate.valid.end().duration_since(now) {
         Ok(left) if left > certificate.notice() => None,

@@ -1,8 +1,9 @@
-//! The certificate of a port with its key: the one that the configuration names, or the one that the node has renewed.
+//! A port's certificate and key: either the configured pair or one that the node has renewed.
 //!
-//! A renewed pair lies in one file of the data directory, so that its halves always fit. The key in it is sealed under
-//! the configured one, since nothing in that directory may be of use alone. The first line stands for the certificate
-//! whose place it took. An operator who puts another one there has the last word.
+//! A renewed pair is stored in a single file in the data directory, so that certificate and key always match. Its key
+//! is encrypted under the configured key, because nothing in the data directory may be usable on its own. The file's
+//! first line identifies the configured certificate that it replaces, so a new certificate from an operator takes
+//! precedence.
 
 use std::path::PathBuf;
 use std::time::SystemTime;
@@ -19,16 +20,15 @@ use zeroize::Zeroizing;
 use super::warn_of_skipped;
 use crate::config::Config;
 
-/// Files of the data directory with the certificates that the node has renewed.
+/// The files in the data directory that hold renewed key pairs.
 pub(crate) const RENEWED: [&str; 2] = ["tls-server.pem", "tls-node.pem"];
 
-/// A certificate and its key.
 #[derive(Debug)]
 pub(crate) struct KeyPair {
-    /// PEM; intermediates may follow.
+    /// In PEM, optionally followed by intermediates.
     pub(crate) certificate: String,
     pub(crate) key: PrivateKeyPem,
-    /// The file that has the certificate.
+    /// The file that contains the certificate.
     pub(crate) path: PathBuf,
 }
 
@@ -37,13 +37,13 @@ impl KeyPair {
         self.certificate == other.certificate && self.key.expose_secret() == other.key.expose_secret()
     }
 
-    /// Stands for the certificate in the file of the one that follows.
+    /// Returns the digest that identifies this certificate in its successor's file.
     fn digest(&self) -> String {
         hex::encode(Sha256::digest(&self.certificate))
     }
 }
 
-/// The files of one port.
+/// The certificate and key files of one port.
 #[derive(Debug)]
 struct KeyFiles {
     certificate: PathBuf,
@@ -59,7 +59,8 @@ impl KeyFiles {
         Ok(KeyPair { certificate: read_text(&self.certificate)?, key, path: self.certificate.clone() })
     }
 
-    /// Checks a configured pair. The pair keeps the text of its files, because a renewed pair is bound to that text.
+    /// Validates a configured pair. The pair keeps the exact text of its files, because a renewed pair is bound to that
+    /// text.
     fn check(&self, pair: &KeyPair) -> anyhow::Result<()> {
         let (certificate, key) = (self.certificate.display(), self.key.display());
         check_key_pair(&pair.certificate, &pair.key).with_context(|| format!("cannot use {certificate} with {key}"))?;
@@ -67,7 +68,7 @@ impl KeyFiles {
         Ok(())
     }
 
-    /// The renewed pair, if it took the place of the configured one.
+    /// Loads the renewed pair, if there is one that replaces `configured`.
     fn renewed(&self, configured: &KeyPair) -> Option<KeyPair> {
         let text = read_text(&self.renewed).ok()?;
         let (_, pair) = text.split_once('\n').filter(|(of, _)| *of == configured.digest())?;
@@ -78,38 +79,32 @@ impl KeyFiles {
     }
 }
 
-/// The pair that a port has in use.
+/// The key pair that a port is using.
 #[derive(Debug)]
 pub(crate) struct UsedPair {
     files: KeyFiles,
-    /// The configured pair, as it was when it was last good.
+    /// The last valid configured pair.
     configured: KeyPair,
     renewed: Option<KeyPair>,
 }
 
 impl UsedPair {
-    /// Reads the pair of the client port.
+    /// Loads the client port's pair.
     ///
     /// # Errors
-    /// A file that cannot be read, or a key that others could read.
+    /// Fails if a file is unreadable or invalid, or if other users can read the key.
     pub(crate) fn of_clients(config: &Config) -> anyhow::Result<Self> {
         let (certificate, key) = (config.client.certificate.clone(), config.client.key.clone());
         Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED[0]) })
     }
 
-    /// Reads the pair of the peer port.
-    ///
-    /// # Errors
-    /// As [`Self::of_clients`].
+    /// Loads the peer port's pair. Fails like [`Self::of_clients`].
     pub(crate) fn of_peers(config: &Config) -> anyhow::Result<Self> {
         let (certificate, key) = (config.peer.certificate.clone(), config.peer.key.clone());
         Self::read(KeyFiles { certificate, key, renewed: config.node.data_dir.join(RENEWED[1]) })
     }
 
-    /// Reads the pair of the console, if it has its own. The node never renews it.
-    ///
-    /// # Errors
-    /// As [`Self::of_clients`].
+    /// Loads the console's pair, if it has its own. The node never renews it. Fails like [`Self::of_clients`].
     pub(crate) fn of_console(config: &Config) -> anyhow::Result<Option<Self>> {
         let paths = config.console.as_ref().and_then(|console| console.certificate.clone().zip(console.key.clone()));
         paths.map(|(certificate, key)| Self::read(KeyFiles { certificate, key, renewed: PathBuf::new() })).transpose()
@@ -126,15 +121,15 @@ impl UsedPair {
         self.renewed.as_ref().unwrap_or(&self.configured)
     }
 
-    /// Returns whether the node has made the pair itself.
+    /// Returns whether the node issued the pair itself.
     pub(crate) const fn is_renewed(&self) -> bool {
         self.renewed.is_some()
     }
 
-    /// The configured pair, if it is another one than the last good one.
+    /// Re-reads the configured pair and returns it if it has changed.
     ///
     /// # Errors
-    /// A file that cannot be read, or a certificate that is not valid at `now`.
+    /// Fails if a file is unusable or the certificate is not valid at `now`.
     pub(crate) fn changed(&self, now: SystemTime) -> anyhow::Result<Option<KeyPair>> {
         let pair = self.files.configured()?;
         if pair.is_same(&self.configured) {
@@ -145,17 +140,14 @@ impl UsedPair {
         not_at(now, &pair.path, &valid).map_or(Ok(Some(pair)), |why| Err(anyhow::anyhow!(why)))
     }
 
-    /// Has the configured pair in use, which was found good.
+    /// Switches to a validated configured pair and discards the renewed one.
     pub(crate) fn take(&mut self, pair: KeyPair) {
         (self.configured, self.renewed) = (pair, None);
-        // A file that is left counts for nothing.
+        // A leftover file is ignored.
         let _none = std::fs::remove_file(&self.files.renewed);
     }
 
-    /// Uses a pair that the node has made in the place of the configured one, also after a restart.
-    ///
-    /// # Errors
-    /// When the file cannot be written. The old pair stays then.
+    /// Persists a renewed pair and uses it instead of the configured one. On error, the previous pair stays in use.
     pub(crate) fn keep(&mut self, issued: Issued) -> anyhow::Result<()> {
         let Issued { certificate, key } = issued;
         let under = self.configured.key.expose_secret().as_bytes();

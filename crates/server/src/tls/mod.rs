@@ -1,7 +1,7 @@
-//! The TLS configurations of the node, and the files that they are made of.
+//! Loads the node's TLS configurations from certificate, key and CA files.
 //!
-//! The files are read again while the node runs. A file that cannot be used changes nothing: half a file, a pair that
-//! does not fit, or a certificate that is not in date.
+//! The files are reloaded while the node runs. An unusable file is ignored and the previous contents stay in effect.
+//! Examples are a partially written file, a mismatched key pair, and a certificate outside its validity period.
 
 pub(crate) mod expiry;
 pub(crate) mod key_pair;
@@ -24,7 +24,7 @@ use self::key_pair::{KeyPair, UsedPair};
 use crate::config::Config;
 use crate::seal::known_peers;
 
-/// Certificates, each by itself and PEM.
+/// A set of CA certificates, each PEM-encoded separately.
 pub(crate) type Authorities = BTreeSet<Arc<str>>;
 
 /// The TLS configurations of the node. Clones share the certificates.
@@ -33,13 +33,13 @@ pub(crate) struct Tls {
     pub(crate) client: Arc<ServerTls>,
     pub(crate) peer: Arc<ServerTls>,
     pub(crate) dialer: PeerDialer,
-    /// The configuration that has the console's certificate: one of its own, or that of the client port.
+    /// The console's own configuration, or the client port's if the console has no certificate of its own.
     pub(crate) console: Arc<ServerTls>,
-    /// The names in that certificate when the node started.
+    /// The host names in the console's certificate at startup.
     pub(crate) console_hosts: Vec<String>,
 }
 
-/// The certificates and authorities that the configurations go by now.
+/// The certificates and CAs that are currently in use, and the files they were loaded from.
 #[derive(Debug)]
 pub(crate) struct TlsFiles {
     tls: Tls,
@@ -48,15 +48,15 @@ pub(crate) struct TlsFiles {
     console: Option<UsedPair>,
     node_ca: AuthorityFile,
     client_ca: AuthorityFile,
-    /// The authorities of clients that count.
+    /// The client CAs that are currently trusted.
     of_clients: Authorities,
 }
 
-/// A file with authorities.
+/// A CA bundle on disk.
 #[derive(Debug)]
 struct AuthorityFile {
     path: PathBuf,
-    /// The content, as it was when it was last good.
+    /// The last valid contents.
     authorities: Authorities,
     /// A part of the file that is ignored although it may hold certificates.
     skipped: Option<PemError>,
@@ -66,13 +66,14 @@ impl AuthorityFile {
     fn read(path: &Path) -> anyhow::Result<Self> {
         let text = read_text(path)?;
         let authorities = pki::certificates(&text).with_context(|| path.display().to_string())?;
-        // Clients on this machine know the client ports by `client-ca.pem` too, so an authority of those may be in it.
+        // Local clients also verify the client port with `client-ca.pem`, so the file may contain a server CA, which
+        // must not be trusted to issue client certificates.
         let of_callers = authorities.into_iter().filter(|authority| pki::may_sign_clients(authority));
         let skipped = pem::skipped_certificates(text.as_bytes());
         Ok(Self { path: path.to_owned(), authorities: of_callers.map(Into::into).collect(), skipped })
     }
 
-    /// The file, if it has other authorities than before.
+    /// Rereads the file and returns it if it has changed.
     fn changed(&self) -> anyhow::Result<Option<Self>> {
         let new = Self::read(&self.path)?;
         Ok((new.authorities != self.authorities || new.skipped != self.skipped).then(|| new.logged()))
@@ -85,10 +86,10 @@ impl AuthorityFile {
 }
 
 impl TlsFiles {
-    /// Reads the files of the configuration, and the certificates that the node has renewed.
+    /// Loads the configured files and any certificates that the node has renewed itself.
     ///
     /// # Errors
-    /// A file that cannot be used, or a certificate of another node.
+    /// Fails if a file is unusable or the peer certificate belongs to another node.
     pub(crate) fn read(config: &Config) -> anyhow::Result<Self> {
         let (client, peer) = (UsedPair::of_clients(config)?, UsedPair::of_peers(config)?);
         let node_ca = AuthorityFile::read(&config.peer.node_ca)?.logged();
@@ -104,7 +105,7 @@ impl TlsFiles {
             dialer.node(),
             config.node.id
         );
-        // The node's state has the same, once it is unsealed.
+        // The replicated state has the same CAs, but is unreadable until the node is unsealed.
         if let Err(error) = known_peers::read(&config.node.data_dir, &config.peer.dial).trust.give(&dialer) {
             tracing::warn!(%error, "the authorities of nodes that were written down cannot be used");
         }
@@ -124,7 +125,7 @@ impl TlsFiles {
         &self.tls
     }
 
-    /// The pair that a port has in use.
+    /// Returns the key pair in use on the peer port or the client port.
     pub(crate) fn used(&self, role: AuthorityRole) -> &UsedPair {
         match role {
             AuthorityRole::Node => &self.peer,
@@ -132,17 +133,17 @@ impl TlsFiles {
         }
     }
 
-    /// The authorities of nodes in the file.
+    /// Returns the node CAs in the configured file.
     pub(crate) fn node_ca(&self) -> &Authorities {
         &self.node_ca.authorities
     }
 
-    /// The authorities of clients in the file.
+    /// Returns the client CAs in the configured file.
     pub(crate) fn client_ca(&self) -> &Authorities {
         &self.client_ca.authorities
     }
 
-    /// Reads the files again and takes what is new and good. Answers what is not.
+    /// Reloads all files and applies the valid changes. Returns an error for each unusable file.
     pub(crate) fn reload(&mut self, now: SystemTime) -> Vec<anyhow::Error> {
         let taken = [
             self.reload_node_ca(),
@@ -163,7 +164,7 @@ impl TlsFiles {
         Ok(())
     }
 
-    /// Reads the authorities of clients. They count once they are given back to [`Self::trust_clients_of`].
+    /// Reloads the client CAs. They take effect once they are passed to [`Self::trust_clients_of`].
     fn reload_client_ca(&mut self) -> anyhow::Result<()> {
         if let Some(new) = self.client_ca.changed()? {
             took(&new.path);
@@ -210,10 +211,10 @@ impl TlsFiles {
         Ok(())
     }
 
-    /// Has the client port take clients of these authorities and of no others.
+    /// Replaces the set of CAs whose client certificates the client port accepts.
     ///
     /// # Errors
-    /// When there is none, or one cannot be used. Nothing changes then.
+    /// Fails without changing anything if the set is empty or a CA is unusable.
     pub(crate) fn trust_clients_of(&mut self, authorities: Authorities) -> anyhow::Result<()> {
         if authorities != self.of_clients {
             let port = client_port(&authorities, self.client.pair()).context("the authorities of clients")?;
@@ -223,10 +224,10 @@ impl TlsFiles {
         Ok(())
     }
 
-    /// Uses a certificate that the node has made for itself, from now on and after a restart.
+    /// Persists and starts using a certificate that the node has renewed itself.
     ///
     /// # Errors
-    /// When it cannot be written down. The old one stays then.
+    /// Fails if the certificate cannot be persisted. The old one then stays in use.
     pub(crate) fn renew(&mut self, role: AuthorityRole, issued: Issued) -> anyhow::Result<()> {
         match role {
             AuthorityRole::Node => {
@@ -247,7 +248,7 @@ fn client_port(authorities: &Authorities, pair: &KeyPair) -> Result<ServerTls, T
     client_port_server_config(&text(authorities), &pair.certificate, &pair.key)
 }
 
-/// All in one text, as TLS reads them.
+/// Concatenates the certificates into a PEM bundle.
 pub(crate) fn text(authorities: &Authorities) -> String {
     authorities.iter().map(|authority| &**authority).collect()
 }

@@ -1,11 +1,12 @@
-//! Keeps the certificates of a node good while it runs, without a restart.
+//! Reloads and renews a node's certificates without a restart.
 //!
-//! Each look does three things. Changed files of operators are taken. Certificates that an authority of the cluster has
-//! signed are renewed in time, with new keys. And the cluster is told, so that all nodes and operators see it.
+//! Each periodic check does three things. It reloads files that an operator has changed. It renews certificates signed
+//! by a cluster CA when they are due, with new keys. And it reports the certificates to the cluster, so that all nodes
+//! and operators can see them.
 //!
-//! The node signs its new certificates itself: every node that is not sealed can open the authorities in the state. A
-//! certificate of the client port needs no quorum for that, so a node has a good one before clients can connect. The
-//! key for the peer port is pinned in the log before its first use.
+//! The node signs its own certificates, since every unsealed node can decrypt the CA keys in the state. Renewing the
+//! client port certificate needs no quorum, so a node has a valid one before clients can connect. A new peer port key
+//! is pinned in the Raft log before its first use.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,35 +26,32 @@ use super::renewal_schedule::{Outlook, validity};
 use super::{Authorities, Tls, TlsFiles, text};
 use crate::config::Config;
 
-/// The longest pause between two looks.
+/// The maximum interval between checks.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// Looks in the life of a certificate that does not last long.
+/// The minimum number of checks per certificate lifetime, which matters for short-lived certificates.
 const LOOKS: u32 = 36;
-/// Time for a report to be applied; the next look makes it again.
+/// The timeout for applying a report. The next check retries it.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Interval at which a starting node checks whether it can send its first report.
+/// How often a starting node checks whether it can send its first report.
 const FIRST_REPORT_POLL: Duration = Duration::from_millis(20);
 
 const ROTATE: &str = "`conclave cluster authority rotate` makes the next one";
 const ADD: &str = "give the cluster the next one with `conclave cluster client-ca add`";
 
-/// The certificates of a node, and all that keeps them good.
+/// Reloads, renews and reports a node's certificates.
 pub(crate) struct Keeper {
     config: Arc<Config>,
     files: TlsFiles,
-    /// Absent while the node is sealed.
+    /// `None` while the node is sealed.
     replica: Option<Replica>,
     certificates: Arc<Certificates>,
-    /// Failures of the last look, so that each is told once.
+    /// The failures of the last check, so that each is logged only once.
     failures: Vec<String>,
 }
 
 impl Keeper {
-    /// Reads the certificates and authorities of a node.
-    ///
-    /// # Errors
-    /// A file that cannot be used.
+    /// Loads the node's certificates and CAs.
     pub(crate) fn read(config: &Arc<Config>) -> anyhow::Result<Self> {
         let (files, config) = (TlsFiles::read(config)?, config.clone());
         let keeper = Self { config, files, replica: None, certificates: Arc::default(), failures: Vec::new() };
@@ -69,10 +67,7 @@ impl Keeper {
         &self.certificates
     }
 
-    /// Looks again and again from now on, and when SIGHUP comes.
-    ///
-    /// # Errors
-    /// When the system does not let the process listen for the signal.
+    /// Spawns a task that checks the certificates periodically and on SIGHUP.
     pub(crate) fn work(self) -> anyhow::Result<Arc<Mutex<Self>>> {
         let mut hangup = signal(SignalKind::hangup())?;
         let pause = (self.config.tls.certificate_lifetime() / LOOKS).min(LOOK_EVERY);
@@ -90,8 +85,8 @@ impl Keeper {
         Ok(keeper)
     }
 
-    /// Goes by the state of the node from now on. On return the client port has a certificate that is in date, if the
-    /// node can make one, and takes the clients that it should.
+    /// Starts using the replicated state. On return, the client port has a valid certificate if the node can issue one,
+    /// and trusts the correct client CAs.
     pub(crate) fn unseal(&mut self, replica: &Replica, now: SystemTime) -> Arc<Certificates> {
         self.replica = Some(replica.clone());
         let failures = self.look_here(now);
@@ -110,7 +105,7 @@ impl Keeper {
         self.tell(failures);
     }
 
-    /// Does what needs no other node. Answers what has failed.
+    /// Runs the steps that need no other node, and returns their failures.
     fn look_here(&mut self, now: SystemTime) -> Vec<String> {
         let mut unusable = self.files.reload(now);
         unusable.extend(self.trust_clients().err());
@@ -124,7 +119,7 @@ impl Keeper {
         failures
     }
 
-    /// Has the client port take the clients that it should, and no others.
+    /// Updates the set of client CAs that the client port trusts.
     fn trust_clients(&mut self) -> anyhow::Result<()> {
         let of_file = self.files.client_ca().clone();
         let trusted = match self.state() {
@@ -163,7 +158,7 @@ impl Keeper {
         self.renew(AuthorityRole::Node, issued)
     }
 
-    /// Issues the next certificate of a port if it is time for it.
+    /// Issues a port's next certificate if renewal is due.
     fn issue_if_due(&self, replica: &Replica, role: AuthorityRole, now: SystemTime) -> anyhow::Result<Option<Issued>> {
         if !self.outlook(&replica.local_state().state, role)?.is_due(now) {
             return Ok(None);
@@ -179,7 +174,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// Tells the cluster of the certificates if something is new.
+    /// Reports the certificates to the cluster if they have changed.
     async fn report(&self, replica: &Replica, now: SystemTime) -> anyhow::Result<()> {
         let state = replica.local_state().state.clone();
         let certificates = self.made_report(&state, replica, now)?;
@@ -216,7 +211,7 @@ impl Keeper {
         Ok(CertificateNote { ends, renews, authority, path: path.into() })
     }
 
-    /// Has log and metrics tell of the certificates that are in use now.
+    /// Publishes the current certificates for expiry warnings and metrics.
     fn show(&self, reload_failed: bool) -> anyhow::Result<()> {
         let state = self.state();
         let mut all = vec![
@@ -249,17 +244,17 @@ impl Keeper {
     }
 }
 
-/// Has the client port let go of clients as soon as the state says so, for as long as the replica runs.
+/// Applies changes to the trusted client CAs as soon as the state changes, until the replica stops.
 pub(crate) async fn heed(keeper: Arc<Mutex<Keeper>>, mut changes: AccessChanges) {
     tokio::spawn(tokio::time::timeout(LOOK_EVERY, report_early(keeper.clone())));
     while changes.next().await.is_some() {
-        // The next look tells of a failure.
+        // The next periodic check logs any failure.
         let _told_later = keeper.lock().await.trust_clients();
     }
 }
 
 /// Sends the node's first report without waiting for the first periodic check. Until a node has reported, backups lack
-/// the client CA, and cannot be restored without a copy of it.
+/// the client CA and cannot be restored without a copy of it.
 async fn report_early(keeper: Arc<Mutex<Keeper>>) {
     let Some(replica) = keeper.lock().await.replica.clone() else { return };
     while !is_in_cluster(&replica) || replica.local_state().state.cluster().is_none() {
@@ -279,7 +274,7 @@ async fn report_early(keeper: Arc<Mutex<Keeper>>) {
     }
 }
 
-/// The authority that stays longest: others are on their way out.
+/// Returns the CA that expires last. The others are being phased out.
 fn longest(name: &'static str, path: PathBuf, authorities: &str, advice: &'static str) -> anyhow::Result<Certificate> {
     let valid = pki::validities(authorities)?.into_iter().max_by_key(|valid| *valid.end());
     Ok(Certificate { name, path, valid: valid.context("there is no authority")?, care: Care::Follow(advice) })
@@ -289,7 +284,7 @@ fn failure(what: &str, result: anyhow::Result<()>) -> Option<String> {
     result.err().map(|error| format!("{what}: {error:#}"))
 }
 
-/// Returns whether the node can be heard by a cluster.
+/// Returns whether the node is a member of a cluster that has a quorum.
 fn is_in_cluster(replica: &Replica) -> bool {
     replica.has_quorum() && replica.expelled().is_none() && replica.members().contains_key(&replica.id())
 }
@@ -299,8 +294,8 @@ async fn propose(replica: &Replica, report: Command) -> anyhow::Result<()> {
     receipt.outcome.map(drop).map_err(|refusal| anyhow::anyhow!("the cluster refuses the report: {refusal:?}"))
 }
 
-/// Leaves out the authorities of the cluster itself. They make no clients, whatever a file says: their keys are in the
-/// state.
+/// Removes the cluster's own CAs. Their keys are in the state, so they must never authenticate clients, even if a file
+/// lists them.
 fn of_clients(state: &State, mut authorities: Authorities) -> Authorities {
     let own = [AuthorityRole::Node, AuthorityRole::Server].map(|role| trusted_authorities(state, role)).concat();
     let own = pki::certificates(&own).unwrap_or_default();
@@ -308,7 +303,7 @@ fn of_clients(state: &State, mut authorities: Authorities) -> Authorities {
     authorities
 }
 
-/// Leaves out the client CAs that were removed. They are matched by key, because a CA can have several certificates.
+/// Filters out the client CAs that were removed. They are matched by key, because a CA can have several certificates.
 fn without_removed(state: &State, mut authorities: Authorities) -> Authorities {
     let removed = state.removed_client_authorities();
     authorities.retain(|authority| !removed.iter().any(|removed| pki::have_one_key(removed, authority)));

@@ -1,6 +1,6 @@
-//! The outlook of a certificate in use: its end, and the time from which its node renews it.
+//! Decides when a node renews a certificate.
 //!
-//! A certificate of 90 days is renewed after 60, and the nodes of a cluster are spread over the 5 days after that.
+//! A 90-day certificate is renewed after 60 days, plus up to 5 days of jitter to spread renewals across the cluster.
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, SystemTime};
@@ -10,21 +10,18 @@ use net::pki::{self, CLOCK_SLACK};
 use net::tls::KeyDigest;
 use state::{AuthorityRole, State};
 
-/// A certificate, as the cluster sees it.
+/// A certificate's validity period, issuer and renewal time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Outlook {
     pub(crate) valid: RangeInclusive<SystemTime>,
-    /// The number of the cluster's authority that has signed it; 0 for another authority.
+    /// The number of the cluster CA that signed it, or 0 for an external CA.
     pub(crate) authority: u32,
-    /// Time from which the node renews it; `None` if an operator has to.
+    /// When the node starts renewing it, or `None` if an operator must do so.
     pub(crate) renews: Option<SystemTime>,
 }
 
 impl Outlook {
-    /// Judges a certificate by the state. New ones last for `lifetime`.
-    ///
-    /// # Errors
-    /// A certificate that cannot be read.
+    /// Computes a certificate's schedule from the CAs in `state`. New certificates are valid for `lifetime`.
     pub(crate) fn of(
         state: &State,
         role: AuthorityRole,
@@ -37,7 +34,7 @@ impl Outlook {
             (state.authority(role).map_or(0, |known| known.number), signer(state, role, certificate));
         let renews = match authority {
             0 => None,
-            // The trust in a former authority ends soon.
+            // The previous CA will soon be distrusted, so renew immediately.
             former if former != present => Some(*valid.start()),
             _ => Some(due(&valid, lifetime, &key)),
         };
@@ -49,7 +46,7 @@ impl Outlook {
     }
 }
 
-/// The time in which the first certificate of a text is valid.
+/// Returns the validity period of the first certificate in a PEM bundle.
 pub(crate) fn validity(certificate: &str) -> anyhow::Result<RangeInclusive<SystemTime>> {
     Ok(pki::validities(certificate)?.swap_remove(0))
 }
@@ -67,7 +64,7 @@ fn signer(state: &State, role: AuthorityRole, certificate: &str) -> u32 {
 fn due(valid: &RangeInclusive<SystemTime>, lifetime: Duration, key: &KeyDigest) -> SystemTime {
     let begun = *valid.start() + CLOCK_SLACK;
     let length = valid.end().duration_since(begun).unwrap_or_default().min(lifetime);
-    // The digest of a key that was drawn is as good as a number that is drawn, and stays the same.
+    // The digest of a random key provides jitter that is random but stable.
     let share = u32::from(u16::from_be_bytes([key[0], key[1]]));
     begun + length / 3 * 2 + length / 18 * share / (1 << 16)
 }

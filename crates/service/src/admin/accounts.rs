@@ -1,4 +1,4 @@
-//! Accounts of tenants: `conclave:*` actions, for the account that the cluster was started with alone.
+//! Tenant account management. These `conclave:*` actions are available only to the cluster's initial account.
 
 use api::accounts::{CloseAccountInput, CreateAccountInput, ListAccountsInput, ReopenAccountInput};
 use api::{Entries, Value, answers};
@@ -12,27 +12,22 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
-/// Accounts of a page where the request does not say, and at most.
+/// Allowed page sizes. The default is the maximum.
 const PAGE: std::ops::RangeInclusive<i64> = 1..=1_000;
-/// Numbers of twelve digits that do not begin with 0, which spreadsheets lose.
+/// Twelve-digit numbers without a leading zero, which spreadsheets would drop.
 const DRAWN_IDS: std::ops::Range<u64> = 100_000_000_000..1_000_000_000_000;
 
-/// An account.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AccountDescription {
-    /// Id.
     pub(crate) id: AccountId,
-    /// Name that its operators gave it.
     pub(crate) name: String,
     /// `OPEN`, `CLOSED`, `PURGING` or `PURGED`.
     pub(crate) status: &'static str,
-    /// Time of its creation.
     pub(crate) created: Timestamp,
-    /// End of the window in which a closed account can be opened again.
+    /// End of the window in which a closed account can be reopened.
     pub(crate) window_ends: Option<Timestamp>,
 }
 
-/// CreateAccount, parsed.
 #[derive(Debug)]
 pub(crate) struct CreateAccountRequest {
     id: AccountId,
@@ -40,18 +35,15 @@ pub(crate) struct CreateAccountRequest {
     root_key: NewAccessKey,
 }
 
-/// CreateAccount's answer.
 pub(crate) struct CreateAccountOutput {
-    /// The new account.
     pub(crate) account_id: AccountId,
-    /// The public half of the root's access key.
     pub(crate) access_key_id: AccessKeyId,
-    /// The secret half, which is shown this once.
+    /// Returned only in this response.
     pub(crate) secret_access_key: Plaintext,
 }
 
 use_case! {
-    /// Makes an account with a root of its own, whose access key is shown in the answer and never again.
+    /// Creates an account with its own root user. The root access key is returned once and cannot be retrieved later.
     CreateAccount(CreateAccountInput => CreateAccountRequest) -> CreateAccountOutput = parse_create_account;
 }
 
@@ -85,24 +77,21 @@ impl Write for CreateAccount {
     }
 }
 
-/// ListAccounts, parsed.
 #[derive(Debug)]
 pub(crate) struct ListAccountsRequest {
     limit: usize,
     after: Option<AccountId>,
 }
 
-/// ListAccounts' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ListAccountsOutput {
-    /// One page, in the order of ids.
+    /// Sorted by account ID.
     pub(crate) accounts: Vec<AccountDescription>,
-    /// Marker of the next page; absent on the last one.
     pub(crate) marker: Option<String>,
 }
 
 use_case! {
-    /// Lists the accounts of tenants, those that were purged too.
+    /// Lists tenant accounts, including purged ones.
     ListAccounts(ListAccountsInput => ListAccountsRequest) -> ListAccountsOutput = parse_list_accounts;
 }
 
@@ -123,7 +112,6 @@ impl Read for ListAccounts {
     }
 }
 
-/// CloseAccount, parsed.
 #[derive(Debug)]
 pub(crate) struct CloseAccountRequest {
     id: AccountId,
@@ -131,7 +119,7 @@ pub(crate) struct CloseAccountRequest {
 }
 
 use_case! {
-    /// Closes an account: every node refuses all its credentials from then on.
+    /// Closes an account. From then on, every node rejects all of its credentials.
     CloseAccount(CloseAccountInput => CloseAccountRequest) -> AccountDescription = parse_close_account;
 }
 
@@ -157,14 +145,13 @@ impl Write for CloseAccount {
     }
 }
 
-/// ReopenAccount, parsed.
 #[derive(Debug)]
 pub(crate) struct ReopenAccountRequest {
     id: AccountId,
 }
 
 use_case! {
-    /// Opens an account again, with all that it had.
+    /// Reopens a closed account with all of its resources.
     ReopenAccount(ReopenAccountInput => ReopenAccountRequest) -> AccountDescription = parse_reopen_account;
 }
 
@@ -188,7 +175,7 @@ impl Write for ReopenAccount {
     }
 }
 
-/// An account as it stands in an answer.
+/// The wire representation of an account.
 struct Described<'a>(&'a AccountDescription);
 
 answers! {
@@ -237,18 +224,18 @@ fn take_number(constraints: &mut Constraints, path: &str, given: &str) -> Option
     id
 }
 
-/// The id that a constraint has let through.
+/// Unwraps an ID that has already passed validation.
 fn there(id: Option<AccountId>) -> Result<AccountId, ApiError> {
     id.ok_or(types::ErrorCode::InternalService.into())
 }
 
-/// A random id, which hardly ever belongs to an account. If it does, `apply` refuses it.
+/// Generates a random account ID. In the unlikely case of a collision, `apply` rejects it.
 fn draw_id() -> Option<AccountId> {
     let drawn = u64::from_le_bytes(key_service::random());
     AccountId::from_number(DRAWN_IDS.start + drawn % (DRAWN_IDS.end - DRAWN_IDS.start))
 }
 
-/// The URI in a client certificate of the account's root; `operator issue-root` issues one.
+/// Returns the client certificate URI of the account's root user. `operator issue-root` issues such a certificate.
 fn root_uri(account: AccountId, ctx: &RequestContext<'_>) -> String {
     net::ClientIdentity::tenant_root(ctx.barrier.cluster(), account).uri().to_owned()
 }

@@ -1,21 +1,21 @@
-//! The leader's own work on barrier terms: it adds a new term when the newest one has sealed for long enough, and
-//! retires terms under which nothing is sealed any more.
+//! Barrier key term maintenance on the leader. It adds a new term when the newest one reaches its age or usage limit,
+//! and retires terms that no longer encrypt any data.
 //!
 //! # Retiring a term
-//! 1. Every member says that it seals under the newest term.
-//! 2. The leader takes an index that it has committed since. Every entry behind it is sealed under the newest term, by
-//!    whichever leader.
-//! 3. Keys in the state are sealed again. Members that hold anything under an older term are compacted, one after the
-//!    other.
-//! 4. Every member says that its log begins behind the index, and that nothing in its files is under an older term.
-//! 5. The keyring loses the older terms. From then on `apply` answers Conflict to keys that were sealed before, and the
-//!    chain of successors begins at the oldest term that is left.
+//! 1. Every member reports that it encrypts under the newest term.
+//! 2. The leader picks a log index that it has committed since then. Every later entry is encrypted under the newest
+//!    term, whichever leader writes it.
+//! 3. Keys in the state are re-encrypted. Members that hold any data under an older term are compacted, one at a time.
+//! 4. Every member reports that its log starts after that index, and that nothing in its files is encrypted under an
+//!    older term.
+//! 5. The older terms are removed from the keyring. From then on, `apply` returns Conflict for keys that were encrypted
+//!    under them, and the chain of successors starts at the oldest remaining term.
 //!
-//! A member that does not answer keeps the terms in place, since it may need an older one to start. None of this begins
-//! before the sessions have ended whose tokens are sealed under an older term.
+//! An unresponsive member blocks retirement, because it may need an older term to start. Retirement does not begin
+//! until all sessions whose tokens use an older term have expired.
 //!
-//! Nothing but the index is kept between two turns, and a change of the leader's term drops that. So a new leader
-//! begins with the first step.
+//! Only the index is retained between steps, and it is discarded when the Raft term changes. A new leader therefore
+//! starts again at step 1.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -32,27 +32,26 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 use crate::service::Service;
 
-/// Pause between two looks of the leader for work.
+/// How often the leader checks for work.
 const LOOK_EVERY: Duration = Duration::from_secs(20);
-/// Pause between two looks where no term is retired: an age of days and a count of billions need no closer look.
+/// The check interval when retirement is disabled. Limits of days and billions of records need no finer resolution.
 const LOOK_RARELY: Duration = Duration::from_mins(10);
-/// From one step to the next while there is.
+/// The delay between consecutive steps while work remains.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Time for a pass of the barrier.
+/// The timeout for a read barrier.
 const BARRIER_TIME: Duration = Duration::from_secs(10);
 
-/// The terms of a keyring.
+/// The range of barrier key terms in a keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Terms {
-    /// The number of the oldest one.
     pub oldest: u32,
-    /// The number of the one that seals.
+    /// The active term, which encrypts new data.
     pub newest: u32,
-    /// Time when the newest term was made; `None` if that is not known.
+    /// When the newest term was created, if known.
     pub created: Option<Timestamp>,
 }
 
-/// A keyring with other terms, ready to be proposed.
+/// An updated keyring, ready to be proposed.
 pub struct ChangedTerms {
     /// See [`Keyring::sealed`].
     pub sealed: Vec<u8>,
@@ -66,43 +65,44 @@ impl std::fmt::Debug for ChangedTerms {
     }
 }
 
-/// The keyring of this node, as far as no operator is needed. The functions block.
+/// Operations on this node's keyring that need no operator. The methods block.
 pub trait TermKeeper: Send + Sync {
-    /// The terms of `current`, or of this node's file when there is none in the state.
+    /// Returns the terms of `current`, or of this node's keyring file if the state has no keyring.
     ///
     /// # Errors
-    /// What is wrong with the keyring.
+    /// A description of the problem with the keyring.
     fn terms(&self, current: Option<&Keyring>) -> Result<Terms, String>;
 
-    /// Makes the keyring with one more term, with what opens the root key unattended.
+    /// Builds a keyring with one more term, using the auto-unseal mechanism to unwrap the root key.
     ///
     /// # Errors
-    /// What is in the way, and what an operator can do about it.
+    /// The reason for the failure, and what an operator can do about it.
     fn rotate(&self, current: Option<&Keyring>) -> Result<ChangedTerms, String>;
 
-    /// Makes the keyring without the terms before `oldest`.
+    /// Builds a keyring without the terms before `oldest`.
     ///
     /// # Errors
-    /// What is wrong with the keyring.
+    /// A description of the problem with the keyring.
     fn retire(&self, current: Option<&Keyring>, oldest: u32) -> Result<ChangedTerms, String>;
 }
 
-/// The state of the work on terms on this node, for its metrics.
+/// The health of barrier key term maintenance on this node, for metrics.
 #[derive(Debug, Default)]
 pub struct TermsHealth {
     overdue: AtomicBool,
 }
 
 impl TermsHealth {
-    /// Returns whether this node leads and could not replace a term that has sealed for long enough.
+    /// Returns whether this node is the leader and failed to replace a term that is due for rotation.
     pub fn is_overdue(&self) -> bool {
         self.overdue.load(Ordering::Relaxed)
     }
 }
 
 impl Service {
-    /// Has the service look after the barrier terms whenever this node leads. Older terms go once the newest one is as
-    /// old as `grace`, which should be no less than the longest session; `None` keeps them.
+    /// Starts the task that rotates and retires barrier key terms whenever this node is the leader. Older terms are
+    /// retired once the newest is `grace` old, which should be at least the maximum session duration. `None` disables
+    /// retirement.
     pub fn keep_terms(
         &self,
         keeper: Arc<dyn TermKeeper>,
@@ -115,15 +115,15 @@ impl Service {
     }
 }
 
-/// The members, as far as the terms need them.
+/// The operations on cluster members that term maintenance needs.
 pub(crate) trait Members: Send + Sync {
-    /// The leader's term of Raft, if this node leads.
+    /// Returns the Raft term if this node is the leader.
     fn leads_in(&self) -> Option<u64>;
 
-    /// The terms and log indices in every member's files.
+    /// Returns the barrier key terms and log indices in each member's files.
     fn holdings(&self) -> impl Future<Output = BTreeMap<NodeId, Result<Holdings, String>>> + Send;
 
-    /// Has a member's files hold nothing that has left the state.
+    /// Compacts a member, so that its files hold nothing that was removed from the state.
     fn compact(&self, member: NodeId) -> impl Future<Output = Result<(), String>> + Send;
 }
 
@@ -143,7 +143,7 @@ impl Members for Replica {
 }
 
 async fn run(pipeline: Weak<Pipeline<Replica>>, mut turns: Turns) {
-    // To know what a term has sealed, all members are asked, and they read their logs for that.
+    // Checks are expensive: counting a term's records makes every member read its log.
     let look_every = if turns.grace.is_some() { LOOK_EVERY } else { LOOK_RARELY };
     let mut pause = LOOK_EVERY;
     loop {
@@ -153,7 +153,7 @@ async fn run(pipeline: Weak<Pipeline<Replica>>, mut turns: Turns) {
     }
 }
 
-/// One turn after the other.
+/// Drives barrier key term maintenance, one step at a time.
 pub(crate) struct Turns {
     keeper: Arc<dyn TermKeeper>,
     bounds: TermBounds,
@@ -162,7 +162,7 @@ pub(crate) struct Turns {
     fence: Option<Fence>,
 }
 
-/// A point of the log behind which everything is sealed under the newest term.
+/// A log position after which every entry is encrypted under the newest barrier key term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Fence {
     newest: u32,
@@ -180,7 +180,7 @@ impl Turns {
         Self { keeper, bounds, grace, health, fence: None }
     }
 
-    /// Takes one step, if one is due and this node leads. Returns whether there may be another one at once.
+    /// Runs one step if this node is the leader and work is due. Returns whether another step may follow immediately.
     pub(crate) async fn take<R: Replicated + Members>(&mut self, pipeline: &Pipeline<R>) -> bool {
         let Some(raft_term) = pipeline.replicated.leads_in() else {
             self.fence = None;
@@ -202,7 +202,7 @@ impl Turns {
             return Ok(false);
         }
         let (current, made_of) = (published.state.keyring().cloned(), MadeOf::of(&published));
-        // A compaction may take ten minutes, and would keep every secret of this state in memory.
+        // A compaction can take ten minutes, and holding this state would keep all of its secrets in memory that long.
         drop(published);
         let terms = self.ask({
             let current = current.clone();
@@ -218,13 +218,13 @@ impl Turns {
                     tracing::info!(?due, after = terms.newest, "a new barrier term begins");
                     return Ok(true);
                 }
-                // The keyring may be full, and then the end of old terms is what makes room.
+                // The keyring may be full, so carry on: retiring old terms frees space.
                 Err(why) => tracing::warn!(?due, why, "the newest barrier term is due to be followed, and is not"),
             }
         } else {
             self.health.overdue.store(false, Ordering::Relaxed);
         }
-        // Tokens of sessions are sealed too, and there is no list of them.
+        // Session tokens are encrypted under these terms too and cannot be enumerated, so wait for them to expire.
         let is_settled = |grace| terms.created.is_none_or(|at| pipeline.clock.now().since(at) >= grace);
         if !self.grace.is_some_and(is_settled) || terms.oldest == terms.newest {
             self.fence = None;
@@ -233,7 +233,7 @@ impl Turns {
         self.retire(pipeline, raft_term, terms, &members).await
     }
 
-    /// The next step on the way to the end of the older terms.
+    /// Runs the next step of retiring the older terms.
     async fn retire<R: Replicated + Members>(
         &mut self,
         pipeline: &Pipeline<R>,
@@ -262,7 +262,8 @@ impl Turns {
         let Some(fence) = self.fence.filter(same) else {
             let deadline = Instant::now() + BARRIER_TIME;
             let passed = pipeline.replicated.read_barrier(deadline).await.map_err(|error| error.to_string())?;
-            // Led in the same term before and after, so what is committed now was committed in it.
+            // This node led in the same Raft term before and after the read barrier, so the index was committed in that
+            // term.
             if pipeline.replicated.leads_in() == Some(raft_term) {
                 self.fence = Some(Fence { newest: terms.newest, raft_term, index: passed.applied_index });
             }
@@ -296,11 +297,11 @@ impl Turns {
     }
 }
 
-/// The keyring that a new one was made of.
+/// The keyring revision from which a new keyring was derived.
 #[derive(Clone, Copy)]
 struct MadeOf {
     revision: u64,
-    /// Log index of the state that had the keyring.
+    /// The log index of the state that held that keyring.
     index: u64,
 }
 
@@ -311,7 +312,7 @@ impl MadeOf {
     }
 }
 
-/// Puts a new keyring in the place of the one that it was made of.
+/// Proposes a new keyring to replace the one from which it was derived.
 async fn set_keyring<R: Replicated>(
     pipeline: &Pipeline<R>,
     made_of: MadeOf,
@@ -323,8 +324,8 @@ async fn set_keyring<R: Replicated>(
     propose(pipeline, made_of.index, Command::SetKeyring(set)).await.map(drop)
 }
 
-/// Records that the members have sealed under a term. A member that does not say counts as the busiest of those that
-/// do: it may have led.
+/// Returns the number of records that all members have encrypted under a barrier key term. An unresponsive member may
+/// have been the leader, so it counts as much as the busiest member that responded.
 fn records(members: &BTreeMap<NodeId, Result<Holdings, String>>, term: u32) -> u64 {
     let said = |said: &Result<Holdings, String>| match said {
         Ok(said) if said.active_term == term => Some(said.sealed_records),
@@ -335,7 +336,7 @@ fn records(members: &BTreeMap<NodeId, Result<Holdings, String>>, term: u32) -> u
     members.values().map(|member| said(member).unwrap_or(most)).fold(0, u64::saturating_add)
 }
 
-/// The keys of the state that are sealed under older terms, as many as one command takes, sealed again.
+/// Re-encrypts one command's worth of the keys in the state that are still encrypted under older terms.
 fn next_reseal(state: &State, barrier: &Barrier, newest: u32) -> Result<Option<Reseal>, String> {
     let is_older = |key: &SealedKey, sealed: &[u8]| {
         let term = match key {
@@ -357,10 +358,10 @@ fn next_reseal(state: &State, barrier: &Barrier, newest: u32) -> Result<Option<R
     Ok(Some(Reseal { keys }).filter(|reseal| !reseal.keys.is_empty()))
 }
 
-/// All sealed keys of a state, sealed by the barrier of another cluster that is to have the state.
+/// Re-encrypts all keys in a state for the encryption barrier of another cluster that will receive the state.
 ///
 /// # Errors
-/// The key that does not open.
+/// Names the key that could not be decrypted.
 pub fn resealed_for(state: &State, from: &Barrier, to: &Barrier) -> Result<Vec<Resealed>, String> {
     let again = |(key, sealed): (SealedKey, &Arc<[u8]>)| {
         let again = resealed(state, from, to, &key, sealed)?;
@@ -369,7 +370,7 @@ pub fn resealed_for(state: &State, from: &Barrier, to: &Barrier) -> Result<Vec<R
     state.sealed_keys().map(again).collect()
 }
 
-/// A key of the state that one barrier has sealed, sealed by another one.
+/// Decrypts a key in the state with one encryption barrier and re-encrypts it with another.
 fn resealed(state: &State, from: &Barrier, to: &Barrier, key: &SealedKey, sealed: &[u8]) -> Result<Vec<u8>, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{key:?} cannot be sealed again: {error}");
     let again = |kind, name: &[u8]| {

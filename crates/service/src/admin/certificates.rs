@@ -1,7 +1,8 @@
-//! The certificates of the cluster, and the authorities that sign them.
+//! Lists node certificates and manages the cluster's certificate authorities (CAs).
 //!
-//! The members renew their own certificates by the authorities in the state. An operator gives the cluster a new
-//! authority with its key, which is sealed here before it is proposed, and keeps a copy to issue new nodes by.
+//! Members renew their own certificates using the CAs in the replicated state. An operator uploads a new CA with its
+//! private key, which is encrypted here before it is proposed. The operator keeps a copy to issue certificates for new
+//! nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,53 +24,50 @@ use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
-/// The certificates of all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListCertificatesOutput {
-    /// Two of each member, by node.
+    /// Two per member, sorted by node.
     pub certificates: Vec<NodeCertificate>,
-    /// The authorities that sign them.
+    /// The CAs that sign them.
     pub authorities: Vec<AuthorityStatus>,
-    /// Clients that were seen lately and whose certificates end soon.
+    /// Recently seen clients whose certificates expire soon.
     pub clients: Vec<EndingClient>,
 }
 
-/// A certificate of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeCertificate {
-    /// The member.
     pub node: NodeId,
-    /// `node` for that of the peer port, `server` for that of the client port.
+    /// `node` for the peer port, `server` for the client port.
     pub kind: &'static str,
-    /// The end of the certificate.
+    /// Expiry time.
     pub ends: Timestamp,
-    /// Time from which the member renews it; `None` if an operator has to.
+    /// When the member starts renewing the certificate. `None` if an operator must renew it.
     pub renews: Option<Timestamp>,
-    /// The member's file.
+    /// The certificate's path on the member.
     pub path: String,
 }
 
-/// An authority of the cluster.
+/// One of the cluster's CAs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthorityStatus {
     /// `node` or `server`.
     pub role: &'static str,
-    /// 1 for the first one, and one more for each that follows.
+    /// Starts at 1 and increases with each CA rotation.
     pub number: u32,
-    /// The authority's certificate, PEM.
+    /// The CA certificate, PEM-encoded.
     pub certificate: String,
-    /// The one before it, as long as it is trusted.
+    /// The previous CA certificate, while it is still trusted.
     pub former: Option<String>,
-    /// Members that have no certificate of it yet.
+    /// Members that do not have a certificate from this CA yet.
     pub waits_for: Vec<NodeId>,
 }
 
-/// A client whose certificate ends soon.
+/// A client whose certificate expires soon.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndingClient {
     /// The URI in the certificate.
     pub name: String,
-    /// The end of the certificate.
+    /// Expiry time.
     pub ends: Timestamp,
 }
 
@@ -101,12 +99,11 @@ answers! {
 
 const ROLES: [AuthorityRole; 2] = [AuthorityRole::Node, AuthorityRole::Server];
 
-/// The request to do so.
 #[derive(Debug)]
 pub(crate) struct ListCertificatesRequest;
 
 use_case! {
-    /// Shows the certificates of all members. It is refused below the level from which members report them.
+    /// Lists the certificates of all members. Rejected at cluster levels at which members do not report them yet.
     ListCertificates(ListCertificatesInput => ListCertificatesRequest) -> ListCertificatesOutput
         = |_, _| Ok(ListCertificatesRequest), action = DescribeCluster;
 }
@@ -123,7 +120,7 @@ impl Read for ListCertificates {
         };
         let client = |client: &state::EndingClient| EndingClient { name: client.name.to_string(), ends: client.ends };
         let mut clients: Vec<_> = state.node_certificates().flat_map(|node| node.clients.iter().map(client)).collect();
-        // Several members may have seen a client, and one of them its older certificate.
+        // Several members may have seen the same client, some with an older certificate. Keep the latest expiry.
         clients.sort_by(|one, next| (&one.name, next.ends).cmp(&(&next.name, one.ends)));
         clients.dedup_by(|next, one| next.name == one.name);
         Ok(ListCertificatesOutput {
@@ -151,11 +148,12 @@ fn status(ctx: &RequestContext<'_>, role: AuthorityRole) -> Option<AuthorityStat
     })
 }
 
-/// The members that have not reported their certificates. The state alone cannot list them, because it learns of a
-/// member only some time after that member has started or joined.
+/// Returns the members that have not reported their certificates. The state alone cannot list them, because it learns
+/// of a member only some time after that member has started or joined.
 ///
-/// A report from before the state had its CAs does not count for server certificates: it lists every certificate as
-/// external, which needs no CA of the cluster. A node certificate is never external, so that identifies such a report.
+/// A report made before the state had its CAs does not count for server certificates: it lists every certificate as
+/// external, that is, independent of the cluster's CAs. Such a report is recognizable because a node certificate is
+/// never external.
 fn unreported(ctx: &RequestContext<'_>, role: AuthorityRole) -> Vec<NodeId> {
     let state = ctx.state();
     let may_be_outdated = role == AuthorityRole::Server && state.authority(AuthorityRole::Node).is_some();
@@ -186,7 +184,6 @@ fn not_reported(subject: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-/// SetAuthority, parsed.
 #[derive(Debug)]
 pub(crate) struct SetAuthorityRequest {
     role: AuthorityRole,
@@ -194,7 +191,7 @@ pub(crate) struct SetAuthorityRequest {
 }
 
 use_case! {
-    /// Gives the cluster an authority: the first one of its role, or the next one.
+    /// Installs the first CA for a role, or rotates to a new one.
     SetAuthority(SetAuthorityInput => SetAuthorityRequest) -> () = parse_set_authority;
 }
 
@@ -237,7 +234,7 @@ impl Write for SetAuthority {
     }
 }
 
-/// Refuses an authority whose clients are taken: no key in the cluster makes any.
+/// Rejects a CA that is trusted for client certificates. The cluster must never hold a key that can issue them.
 fn must_make_no_clients(state: &State, certificate: &str) -> Result<(), ApiError> {
     let of_files = state.node_certificates().flat_map(|node| node.client_authorities.iter().cloned());
     if !state.client_authorities(of_files).iter().any(|known| pki::have_one_key(known, certificate)) {
@@ -247,7 +244,8 @@ fn must_make_no_clients(state: &State, certificate: &str) -> Result<(), ApiError
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
-/// Refuses a first authority of nodes that is not theirs: the members would not know each other any more.
+/// Rejects a first node CA that did not sign the nodes' certificates, since members could no longer authenticate each
+/// other.
 fn must_have_signed_nodes(ctx: &RequestContext<'_>, role: AuthorityRole, certificate: &str) -> Result<(), ApiError> {
     if role == AuthorityRole::Server {
         return Ok(());
@@ -263,7 +261,7 @@ fn must_have_signed_nodes(ctx: &RequestContext<'_>, role: AuthorityRole, certifi
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
-/// The new authority's certificate by the one that it follows.
+/// Cross-signs the new CA with the current one.
 fn certified_by_present(
     ctx: &RequestContext<'_>,
     role: AuthorityRole,
@@ -279,14 +277,13 @@ fn certified_by_present(
     })
 }
 
-/// DropAuthority, parsed.
 #[derive(Debug)]
 pub(crate) struct DropAuthorityRequest {
     role: AuthorityRole,
 }
 
 use_case! {
-    /// Ends the trust in the authority before the present one.
+    /// Stops trusting the previous CA.
     DropAuthority(DropAuthorityInput => DropAuthorityRequest) -> ()
         = |input, _| Ok(DropAuthorityRequest { role: role(input.authority.as_deref())? });
 }
@@ -307,7 +304,6 @@ impl Write for DropAuthority {
     }
 }
 
-/// SetClientAuthority, parsed.
 #[derive(Debug)]
 pub(crate) struct SetClientAuthorityRequest {
     certificate: String,
@@ -317,7 +313,7 @@ pub(crate) struct SetClientAuthorityRequest {
 no_resource!(ListCertificatesRequest, SetAuthorityRequest, DropAuthorityRequest, SetClientAuthorityRequest);
 
 use_case! {
-    /// Begins or ends the trust in an authority of clients.
+    /// Adds or removes a trusted client CA.
     SetClientAuthority(SetClientAuthorityInput => SetClientAuthorityRequest) -> () = parse_set_client_authority;
 }
 
@@ -352,13 +348,13 @@ impl Write for SetClientAuthority {
     }
 }
 
-/// Returns whether a certificate is of an authority of the cluster, by its key.
+/// Returns whether a certificate has the same key as one of the cluster's CAs for `role`.
 fn signs_for(state: &State, role: AuthorityRole, certificate: &str) -> bool {
     let trusted = trusted_authorities(state, role);
     pki::certificates(&trusted).unwrap_or_default().iter().any(|known| pki::have_one_key(known, certificate))
 }
 
-/// Refuses to take away the last authority of clients that a member trusts.
+/// Rejects the removal of the last client CA that a member trusts.
 fn must_leave_an_authority(state: &State, certificate: &str) -> Result<(), ApiError> {
     // Without a report or an added CA, nothing shows that a CA would be left.
     if state.node_certificates().next().is_none() && state.client_authorities([]).is_empty() {
@@ -382,7 +378,7 @@ fn role(name: Option<&str>) -> Result<AuthorityRole, ApiError> {
     role.ok_or_else(|| ApiError::validation("The authority is \"node\" or \"server\"."))
 }
 
-/// The one certificate in a text, in the form that equal ones have.
+/// Parses exactly one PEM certificate and returns it in canonical form.
 fn only_certificate(text: Option<&str>) -> Result<String, ApiError> {
     let text = text.filter(|text| text.len() <= limits::AUTHORITY_BYTES).unwrap_or_default();
     let certificates = pki::certificates(text).unwrap_or_default();

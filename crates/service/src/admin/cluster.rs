@@ -1,4 +1,5 @@
-//! Administration of the cluster: `conclave:*` actions, which need their own permission.
+//! Cluster administration: status, checkpoints, digests, membership changes and leadership transfer. Each is a
+//! `conclave:*` action that needs its own permission.
 
 use api::cluster::{AddNodeInput, CheckpointInput, DigestInput, RemoveNodeInput, StatusInput, TransferLeaderInput};
 use api::{Told, Value, answers};
@@ -13,107 +14,96 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::service::Service;
 
-/// Characters of a `host:port`.
+/// Maximum length of a `host:port` address.
 const ADDRESS_CHARS: usize = 300;
 
-/// The members of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterStatus {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// Every member, by id, those that cannot be reached too.
+    /// All members, including unreachable ones, sorted by ID.
     pub nodes: Vec<NodeStatus>,
-    /// True for a restored cluster until it resumes.
+    /// True after a restore, until the cluster is resumed.
     pub held: bool,
-    /// The scheduled backups, as this node knows them; `None` without a schedule.
+    /// Status of scheduled backups as this node knows it. `None` if there is no schedule.
     pub backups: Option<BackupStatus>,
 }
 
-/// One member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// The id.
     pub id: NodeId,
-    /// `host:port` of its peer port, as in the membership.
+    /// The `host:port` of the peer port, from the membership configuration.
     pub address: String,
-    /// The node's status; `None` if the node cannot be reached.
+    /// `None` if the node is unreachable.
     pub facts: Option<NodeFacts>,
 }
 
-/// The status of a node, as the node reports it.
+/// A node's self-reported status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeFacts {
-    /// The role, if it is known.
+    /// The Raft role, if known.
     pub role: Option<Role>,
-    /// The term.
+    /// The current Raft term.
     pub term: u64,
-    /// The last entry of its log.
+    /// Index of the last log entry.
     pub last_log: u64,
-    /// The last entry that it knows to be committed.
+    /// Index of the last entry known to be committed.
     pub committed: u64,
-    /// The last entry in its state.
+    /// Index of the last applied entry.
     pub applied: u64,
-    /// The last entry in its checkpoint.
+    /// Index of the last entry in the checkpoint.
     pub checkpoint: u64,
-    /// The leader that it knows.
+    /// The current leader, as far as the node knows.
     pub leader: Option<NodeId>,
-    /// True if the node waits to be unsealed. The other members say nothing then.
+    /// True if the node is waiting to be unsealed. The Raft fields are then meaningless.
     pub sealed: bool,
-    /// The version that it runs.
+    /// The node's software version.
     pub version: String,
-    /// True if the node finds a leader that a quorum follows; `None` for a sealed node.
+    /// True if the node sees a leader that has a quorum. `None` for a sealed node.
     pub quorum: Option<bool>,
 }
 
-/// Checkpoint's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointOutput {
-    /// Every member, by id.
+    /// All members, sorted by ID.
     pub nodes: Vec<NodeCheckpoint>,
 }
 
 /// The result of a checkpoint on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeCheckpoint {
-    /// The member.
     pub id: NodeId,
-    /// The log index of its checkpoint, or why there is none.
+    /// The checkpoint's log index, or an error message.
     pub result: Result<u64, String>,
 }
 
-/// Digest's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DigestOutput {
-    /// Every member, by id.
+    /// All members, sorted by ID.
     pub nodes: Vec<NodeDigest>,
 }
 
 /// The digest of one member's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeDigest {
-    /// The member.
     pub id: NodeId,
-    /// The digest, or why there is none.
     pub result: Result<StateDigest, String>,
 }
 
-/// The digest of a state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateDigest {
-    /// The log index of the state.
+    /// The log index at which the digest was computed.
     pub applied: u64,
-    /// SHA-256 over the state's records.
+    /// SHA-256 of all state records.
     pub digest: Vec<u8>,
 }
 
-/// The answer of AddNode and of RemoveNode.
+/// The response of AddNode and RemoveNode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VotersOutput {
     /// The voters after the change.
     pub voters: Vec<NodeId>,
 }
 
-/// TransferLeader's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransferLeaderOutput {
     /// The leader after the transfer.
@@ -181,24 +171,21 @@ const fn role_name(role: Role) -> &'static str {
     }
 }
 
-/// A request that names nothing.
+/// A cluster-wide request without parameters.
 #[derive(Debug)]
 pub(crate) struct OfCluster;
 
-/// AddNode, parsed.
 #[derive(Debug)]
 pub(crate) struct AddNodeRequest {
     id: NodeId,
     member: Member,
 }
 
-/// RemoveNode, parsed.
 #[derive(Debug)]
 pub(crate) struct RemoveNodeRequest {
     id: NodeId,
 }
 
-/// TransferLeader, parsed.
 #[derive(Debug)]
 pub(crate) struct TransferLeaderRequest {
     to: Option<NodeId>,
@@ -207,10 +194,10 @@ pub(crate) struct TransferLeaderRequest {
 no_resource!(OfCluster, AddNodeRequest, RemoveNodeRequest, TransferLeaderRequest);
 
 use_case! {
-    /// The status of every member, which shows nothing of any secret.
+    /// Returns the status of every member. Reveals nothing about secrets.
     ///
-    /// The status is for times of trouble, so it is answered without a quorum too, by the identities in this node's own
-    /// state.
+    /// Status is needed most during an outage, so it also works without a quorum, using the identities in this node's
+    /// local state.
     DescribeCluster(StatusInput => OfCluster) -> ClusterStatus = |_, _| Ok(OfCluster);
 }
 
@@ -233,8 +220,7 @@ impl Administration for DescribeCluster {
             (id, member.peer_address, said)
         });
         let nodes = join_all(nodes).await;
-        // A removed node may learn of its removal only now, from peers that refuse it. Its knowledge of them is out of
-        // date.
+        // A removed node may only learn of its removal here, when peers reject it. Its view of the membership is stale.
         let was_removed = nodes.iter().any(|(.., said)| matches!(said, Err(PeerError::RemovedHere(_))));
         if was_removed || replica.expelled().is_some() {
             let why = replica.expelled().unwrap_or(Expelled::Removed);
@@ -293,10 +279,10 @@ impl Administration for DigestCluster {
 }
 
 use_case! {
-    /// Adds a node, and makes it a voter once it has caught up. Doing it again is harmless.
+    /// Adds a node and promotes it to voter once it has caught up. Idempotent.
     ///
-    /// It answers InvalidRequest when the id is another node's, when the node does not answer, and when it has not caught
-    /// up in time.
+    /// Fails with InvalidRequest if the ID belongs to another node, or if the node is unreachable or does not catch up
+    /// in time.
     AddNode(AddNodeInput => AddNodeRequest) -> VotersOutput = parse_add_node;
 }
 
@@ -334,10 +320,10 @@ impl Administration for AddNode {
 }
 
 use_case! {
-    /// Takes a node out of the cluster for good. Doing it again is harmless.
+    /// Permanently removes a node from the cluster. Idempotent.
     ///
-    /// It answers InvalidRequest when the id is no member's, and when the voters that would remain have no quorum of
-    /// answering nodes.
+    /// Fails with InvalidRequest if the ID is not a member's, or if too few of the remaining voters are reachable to
+    /// form a quorum.
     RemoveNode(RemoveNodeInput => RemoveNodeRequest) -> VotersOutput
         = |input, _| Ok(RemoveNodeRequest { id: node_id(input.id.unwrap_or_default()) });
 }
@@ -358,10 +344,10 @@ impl Administration for RemoveNode {
 }
 
 use_case! {
-    /// Hands leadership to the voter that the request names, or to the one that is least behind.
+    /// Transfers leadership to the specified voter, or to the most up-to-date one.
     ///
-    /// It answers InvalidRequest when no such voter can lead, or another one was elected, and OutcomeUnknown when the voter
-    /// was told and may yet take over.
+    /// Fails with InvalidRequest if no such voter can lead or a different one was elected, and with OutcomeUnknown if
+    /// the voter was notified and may still take over.
     TransferLeader(TransferLeaderInput => TransferLeaderRequest) -> TransferLeaderOutput
         = |input, _| Ok(TransferLeaderRequest { to: input.id.map(node_id) });
 }
@@ -374,7 +360,7 @@ impl Administration for TransferLeader {
     ) -> Result<TransferLeaderOutput, ApiError> {
         let leader = service.replica().transfer_leader(request.to).await.map_err(|error| {
             let code = match error {
-                // An answer, not a failure: clients do not try it again by themselves.
+                // A definitive result, so use a code that clients do not retry.
                 TransferError::NotAVoter(_)
                 | TransferError::NobodyReady
                 | TransferError::NotReady { .. }
@@ -388,14 +374,14 @@ impl Administration for TransferLeader {
     }
 }
 
-/// The id that a request names. Inputs have every number with a sign.
+/// Converts a node ID from a request. All integers in inputs are signed.
 const fn node_id(number: i64) -> NodeId {
     NodeId(number.cast_unsigned())
 }
 
 fn not_changed(error: MembershipError) -> ApiError {
     let code = match error {
-        // An answer, not a failure: clients do not try again by themselves what needs an operator's eye.
+        // These need an operator's attention, so use a code that clients do not retry.
         MembershipError::IdTaken(_) | MembershipError::NotAllowed(_) | MembershipError::Unfinished(_) => {
             ErrorCode::InvalidRequest
         }
@@ -417,7 +403,7 @@ fn check_node(id: NodeId, member: &Member) -> Result<(), ApiError> {
     constraints.finish()
 }
 
-/// Says why a member cannot be added with other addresses than it has.
+/// Explains why a member cannot be re-added with different addresses.
 fn is_elsewhere(id: NodeId, known: &Member) -> String {
     let Member { peer_address, client_address } = known;
     format!(

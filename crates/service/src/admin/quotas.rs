@@ -1,4 +1,4 @@
-//! Quotas of the cluster: `conclave:*` actions like the rest of administration.
+//! Cluster quota operations. Like all administration, they are `conclave:*` actions.
 
 use api::answers;
 use api::cluster::{ListQuotasInput, SetQuotaInput};
@@ -10,20 +10,16 @@ use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
-/// A quota as it is.
+/// A quota's current value, default and allowed range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaValue {
     /// The name, in kebab case.
     pub name: &'static str,
-    /// The things that are counted, with the unit and AWS's own value.
+    /// What the quota counts, with its unit and AWS's value.
     pub description: &'static str,
-    /// The value.
     pub value: usize,
-    /// The default value.
     pub default: usize,
-    /// The lowest value that it can have.
     pub lowest: usize,
-    /// The highest.
     pub highest: usize,
 }
 
@@ -35,17 +31,13 @@ impl QuotaValue {
     }
 }
 
-/// ListQuotas' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListQuotasOutput {
-    /// All quotas.
     pub quotas: Vec<QuotaValue>,
 }
 
-/// SetQuota's answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SetQuotaOutput {
-    /// The quota with its new value.
     pub quota: QuotaValue,
 }
 
@@ -66,12 +58,10 @@ answers! {
     }
 }
 
-/// The request to do so.
 #[derive(Debug)]
 pub(crate) struct ListQuotasRequest;
 
 use_case! {
-    /// Shows all quotas.
     ListQuotas(ListQuotasInput => ListQuotasRequest) -> ListQuotasOutput = |_, _| Ok(ListQuotasRequest);
 }
 
@@ -82,7 +72,6 @@ impl Read for ListQuotas {
     }
 }
 
-/// SetQuota, parsed.
 #[derive(Debug)]
 pub(crate) struct SetQuotaRequest {
     quota: Quota,
@@ -92,15 +81,15 @@ pub(crate) struct SetQuotaRequest {
 no_resource!(ListQuotasRequest, SetQuotaRequest);
 
 use_case! {
-    /// Gives a quota another value. What is there stays, also if it is more, but the next new version of a secret drops the
-    /// versions above the quota that have no label.
+    /// Changes a quota. Existing resources are kept even if they exceed it, but a secret's next new version drops its
+    /// unlabeled versions above the quota.
     SetQuota(SetQuotaInput => SetQuotaRequest) -> SetQuotaOutput = parse_set_quota;
 }
 
 fn parse_set_quota(input: SetQuotaInput, _: &Namespace) -> Result<SetQuotaRequest, ApiError> {
     let quota = Quota::of_name(&input.name.unwrap_or_default());
     let quota = quota.ok_or_else(|| ApiError::validation("There is no quota of that name."))?;
-    // A number that is no usize is outside of all bounds too.
+    // A number that does not fit in `usize` is out of range for every quota.
     let value = input.value.unwrap_or_default().cast_unsigned();
     Ok(SetQuotaRequest { quota, value: usize::try_from(value).unwrap_or(usize::MAX) })
 }

@@ -1,8 +1,8 @@
-//! The hold of a cluster that was restored from a backup, and its end.
+//! The hold on a cluster that was restored from a backup, and how to resume it.
 //!
-//! Until then no rotation begins and nothing due is removed: see `state/src/restore/epoch.rs`. An operator first looks at
-//! the deletions that are due, and has the current values of secrets that rotate tried at their databases. A database
-//! has kept the password of its last rotation, which the backup may not know.
+//! While the cluster is held, no rotation starts and no scheduled deletion runs. An operator first reviews the due
+//! deletions and tests the current values of rotating secrets against their databases. A database has the password from
+//! its last rotation, which may be newer than the backup.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -26,60 +26,58 @@ use crate::rotation::function_of;
 use crate::rotation::rotators::try_function;
 use crate::service::Service;
 
-/// Deletions that are shown.
+/// Maximum number of due deletions listed per kind.
 const SHOWN: usize = 100;
-/// Secrets that one call tries, all at the same time.
+/// Number of secrets that one call tests, concurrently.
 const TRIED_AT_ONCE: usize = 16;
-/// Secrets that one call has rotated anew.
+/// Maximum number of secrets that one call can rotate.
 const ROTATED_AT_ONCE: usize = 100;
 
-/// Work that waits until a restored cluster resumes.
+/// The work that is paused until a restored cluster resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HoldOutput {
     /// True until the cluster resumes.
     pub held: bool,
-    /// Number of the cluster's life: 1 unless it was restored.
+    /// The cluster's epoch: 1 unless it was restored.
     pub epoch: u64,
-    /// Time when it was restored.
+    /// When the cluster was restored.
     pub restored: Option<Timestamp>,
-    /// Address of a node that still serves, although the cluster was restored without it.
+    /// Address of a node of the old cluster that is still serving.
     pub rival: Option<String>,
-    /// Deletions whose windows have ended, the first ones of each kind.
+    /// The first few due deletions of each kind.
     pub due: Vec<DueDeletion>,
-    /// Number of all such deletions.
+    /// Total number of due deletions.
     pub due_count: usize,
-    /// Number of the secrets that rotate by a schedule.
+    /// Number of secrets with a rotation schedule.
     pub rotating: usize,
 }
 
-/// A deletion whose window has ended.
+/// A scheduled deletion whose waiting period has elapsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueDeletion {
     /// `secret`, `key` or `account`.
     pub kind: &'static str,
-    /// ARN of the secret, id of the key or the account.
+    /// The secret's ARN, or the key's or account's ID.
     pub name: String,
-    /// End of the window.
+    /// End of the waiting period.
     pub due: Timestamp,
 }
 
-/// The result of a trial of current values.
+/// The result of testing current secret values against their databases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TryRotationsOutput {
-    /// Secrets that were tried: those with a rotator that is built in.
+    /// Number of secrets tested. Only those with a built-in rotator can be tested.
     pub tried: usize,
-    /// The secrets whose values are not taken.
     pub failures: Vec<FailedTrial>,
-    /// The number that the next call goes on with; absent after the last one.
+    /// Cursor for the next call. `None` after the last batch.
     pub next: Option<u64>,
 }
 
-/// A secret whose current value is not taken.
+/// A secret whose current value failed the test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedTrial {
-    /// The secret.
     pub secret: SecretArn,
-    /// The reason, without any value.
+    /// The reason. Never contains a secret value.
     pub why: String,
 }
 
@@ -137,7 +135,7 @@ fn hold_of(replica: &Replica, state: &State, now: Timestamp) -> HoldOutput {
 }
 
 use_case! {
-    /// Shows what waits until the cluster resumes.
+    /// Returns the work that is paused until the cluster resumes.
     DescribeHold(DescribeHoldInput => OfCluster) -> HoldOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
 }
 
@@ -148,13 +146,11 @@ impl Administration for DescribeHold {
     }
 }
 
-/// TryRotations, parsed.
 #[derive(Debug)]
 pub(crate) struct TryRotationsRequest {
     from: SecretUid,
 }
 
-/// Resume, parsed.
 #[derive(Debug)]
 pub(crate) struct ResumeRequest {
     epoch: u64,
@@ -164,7 +160,7 @@ pub(crate) struct ResumeRequest {
 no_resource!(TryRotationsRequest, ResumeRequest);
 
 use_case! {
-    /// Has the rotators of some secrets log in with the current values. Nothing is changed.
+    /// Tests a batch of secrets by logging in with their current values through their rotators. Changes nothing.
     TryRotations(TryRotationsInput => TryRotationsRequest) -> TryRotationsOutput = parse_try_rotations,
         action = ResumeCluster;
 }
@@ -193,7 +189,7 @@ impl Administration for TryRotations {
     }
 }
 
-/// Tries the current value of a secret; `None` if only the rotator's own program could.
+/// Tests a secret's current value. Returns `None` if it has no current version or no built-in rotator.
 async fn try_current(
     pipeline: &Arc<Pipeline<Replica>>,
     state: &State,
@@ -206,9 +202,9 @@ async fn try_current(
 }
 
 use_case! {
-    /// Ends the hold, and has secrets rotated anew. Doing it again is harmless.
+    /// Lifts the hold and rotates the specified secrets. Idempotent.
     ///
-    /// It answers InvalidRequest when a node that the cluster was restored without still serves.
+    /// Fails with InvalidRequest if a node of the old cluster is still serving.
     ResumeCluster(ResumeInput => ResumeRequest) -> HoldOutput = parse_resume_cluster;
 }
 
@@ -249,7 +245,7 @@ impl Administration for ResumeCluster {
             };
             let (target, function, rules) = (target.clone(), None, None);
             let rotate = RotateSecret { target, token, function, rules, immediately: true };
-            // A secret that is gone, or rotates already, needs nothing.
+            // A secret that was deleted or is already rotating needs no action.
             if let Err(refusal) = propose(replica, Principal::System, Command::RotateSecret(rotate), deadline).await? {
                 tracing::debug!(?refusal, "a secret is not rotated anew");
             }

@@ -1,8 +1,8 @@
-//! The seal of the cluster and its keyring: `conclave:*` actions like the rest of administration.
+//! Seal and keyring operations. Like all administration, they are `conclave:*` actions.
 //!
-//! The work of a provider is done behind [`KeyCustody`], on this node. Its result is one command, so there is no step
-//! between the old keyring and the new one: every wrap of the new one has been opened before it is proposed, and a node
-//! that reads the log has the one or the other.
+//! Provider operations run on this node, behind [`KeyCustody`]. Their result is a single command, so a keyring change
+//! is atomic: a node that reads the log has either the old keyring or the new one. Every wrapped key in the new keyring
+//! is test-unwrapped before it is proposed.
 
 use std::fmt;
 use std::sync::Arc;
@@ -31,32 +31,29 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{RequestContext, not_proposed};
 use crate::service::Service;
 
-/// Time for a change of the keyring to be applied, over changes of the leader.
+/// Timeout for applying a keyring change, long enough to span leader changes.
 pub(crate) const CHANGE_TIME: Duration = Duration::from_secs(45);
-/// Time that a failed use of the providers takes at least.
+/// Minimum duration of a failed provider operation.
 const FAILED_ATTEMPT: Duration = Duration::from_secs(1);
-/// Pause before a proposal is made again that may or may not have been appended.
+/// Delay before retrying a proposal that may or may not have been appended.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const CHANGED_MEANWHILE: &str = "The keyring has been changed meanwhile, and not by this command. Look at it and try \
                                  again.";
 
-/// A provider of the root key, by the name that the keyring has for it.
+/// Identifies a root key provider in the keyring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProviderId {
-    /// The sort of provider.
     pub kind: ProviderKind,
-    /// The id of the provider.
     pub id: String,
 }
 
-/// A provider of the root key, as people tell it from others.
+/// Describes a root key provider for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProviderFacts {
-    /// The name in the keyring.
     pub id: ProviderId,
-    /// Shares that are needed, and shares that were dealt; `None` for a provider without shares.
+    /// The threshold and the total number of shares. `None` for a provider without shares.
     pub shares: Option<(u8, u8)>,
-    /// Time when the provider was added; `None` where the keyring does not know.
+    /// When the provider was added, if the keyring records it.
     pub added: Option<Timestamp>,
 }
 
@@ -66,53 +63,48 @@ impl From<ProviderId> for ProviderFacts {
     }
 }
 
-/// The credential of an attended provider, as an operator gives it.
+/// A credential that an operator enters for an attended provider.
 pub enum Given {
-    /// A passphrase.
     Passphrase(Plaintext),
-    /// One share, as it was printed.
+    /// One unseal share, as printed.
     Share(Zeroizing<String>),
 }
 
-/// A provider that is to be added.
+/// A provider to add to the keyring.
 pub enum NewProvider {
     /// The keyfile in this node's configuration.
     Keyfile,
-    /// A passphrase.
     Passphrase {
-        /// The passphrase.
         passphrase: Plaintext,
-        /// Memory that it costs in MiB, if not the default.
+        /// Memory cost of key derivation in MiB. `None` uses the default.
         memory_mib: Option<u32>,
     },
-    /// So many shares, of which so many are needed.
+    /// Shamir secret sharing.
     Shares {
-        /// Number of shares to deal.
+        /// Number of shares to generate.
         shares: u8,
-        /// Number of shares that open the root key.
+        /// Number of shares needed to unwrap the root key.
         threshold: u8,
     },
-    /// The token in this node's configuration.
+    /// The PKCS#11 token in this node's configuration.
     Pkcs11 {
-        /// True if the key is to be made first.
+        /// Whether to generate the key on the token first.
         create_key: bool,
     },
 }
 
-/// A change of the keyring.
+/// A change to the keyring.
 pub enum KeyringChange {
-    /// A new barrier term.
+    /// Starts a new barrier key term.
     RotateBarrier,
-    /// A new root key under the same providers.
+    /// Replaces the root key, keeping the same providers.
     RotateRoot,
-    /// One provider more.
     AddProvider(NewProvider),
-    /// One provider less.
     RemoveProvider(ProviderId),
 }
 
 impl KeyringChange {
-    /// The part of the keyring that is changed, for the record.
+    /// Describes the change for the audit record.
     fn subject(&self) -> String {
         let added = |kind: ProviderKind| format!("new {kind} provider");
         match self {
@@ -139,91 +131,82 @@ macro_rules! debug_as_name {
 
 debug_as_name!(Given, NewProvider, KeyringChange, PreparedKeyring, ChangeKeyringOutput);
 
-/// A keyring that is ready to be proposed: every wrap in it has been opened.
+/// A keyring that is ready to propose: every wrapped key in it has been test-unwrapped.
 pub struct PreparedKeyring {
     /// See [`Keyring::sealed`].
     pub sealed: Vec<u8>,
     /// See [`Keyring::terms`].
     pub terms: Vec<u8>,
-    /// The newest term.
+    /// The newest barrier key term.
     pub barrier_term: u32,
-    /// The providers.
     pub providers: Vec<ProviderFacts>,
-    /// Shares that were dealt for it.
+    /// Newly generated shares.
     pub shares: Vec<Zeroizing<String>>,
 }
 
-/// ChangeKeyring's answer.
 pub struct ChangeKeyringOutput {
-    /// The keyring's number.
+    /// The keyring's revision number.
     pub revision: u64,
-    /// The newest term.
+    /// The newest barrier key term.
     pub barrier_term: u32,
-    /// The providers.
     pub providers: Vec<ProviderFacts>,
     /// New shares, which cannot be shown again.
     pub shares: Vec<Plaintext>,
-    /// Number of the scheduled backups that are kept.
+    /// Number of retained scheduled backups.
     pub kept_backups: u64,
-    /// Kept backups that no provider of the keyring opens.
+    /// Retained backups that none of the keyring's providers can decrypt.
     pub need_old_providers: Vec<KeptBackups>,
-    /// Kept backups that some providers of the keyring open, but not all.
+    /// Retained backups that only some of the keyring's providers can decrypt.
     pub lack_new_providers: Vec<KeptBackups>,
 }
 
-/// The keyring of a node and what can open it.
+/// A node's keyring and the ways to unseal it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealStatus {
-    /// The providers of its keyring.
     pub providers: Vec<ProviderFacts>,
-    /// The newest term.
+    /// The newest barrier key term.
     pub barrier_term: u32,
-    /// True if the node asks its peers for the terms when it is sealed, and gives them its own.
+    /// Whether the node requests barrier key terms from its peers when sealed, and provides them to its peers.
     pub peer_unseal: bool,
 }
 
-/// The result of a check of one provider.
+/// The result of verifying one provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProviderReport {
-    /// The provider.
     pub provider: ProviderFacts,
-    /// The reason why the provider did not open the root key, with the causes.
+    /// On failure, why the provider could not unwrap the root key, including the causes.
     pub result: Result<(), String>,
 }
 
-/// SealStatus' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealStatusOutput {
-    /// The node that answers.
+    /// The responding node.
     pub node: NodeId,
-    /// Keyring of that node.
+    /// That node's keyring.
     pub status: SealStatus,
-    /// The client addresses of the members that the node knows, by id.
+    /// IDs and client addresses of the members that the node knows.
     pub members: Vec<(NodeId, String)>,
 }
 
-/// Seal's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealOutput {
-    /// The members, by id, each with the reason why it was not sealed, if it was not.
+    /// Each member's ID, with the error if it was not sealed.
     pub nodes: Vec<(NodeId, Result<(), String>)>,
 }
 
-/// VerifyProviders' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifyProvidersOutput {
-    /// The providers of the keyring.
     pub reports: Vec<ProviderReport>,
 }
 
-/// A member and its client address, as an answer has them.
+/// A member and its client address, in a response.
 struct ClientPort<'a>(&'a (NodeId, String));
 
-/// A member and the result of its sealing, as an answer has them.
+/// A member and the result of sealing it, in a response.
 struct NodeSealed<'a>(&'a (NodeId, Result<(), String>));
 
-// A node that answers here is not sealed, and no shares were given: the other fields of `SealStatusResponse` are for a
-// sealed node, which has a front of its own.
+// A node that responds here is unsealed and has no pending shares. The other fields of `SealStatusResponse` apply only
+// to a sealed node, which has its own frontend.
 answers! {
     SealStatusOutput: |told| {
         "Node": told.node,
@@ -268,18 +251,21 @@ answers! {
     }
 }
 
-/// The key custody of this node. Its functions may take as long as a passphrase or a token takes, and block.
+/// This node's access to its root key providers. Methods block, for as long as a passphrase derivation or a token
+/// takes.
 pub trait KeyCustody: Send + Sync {
-    /// Returns whether an operator has sealed this node. It then answers no request any more, not even an earlier one.
+    /// Returns whether an operator has sealed this node. A sealed node responds to no request, not even one already in
+    /// flight.
     fn is_sealed(&self) -> bool;
 
-    /// The providers that could unseal this node.
+    /// Returns the providers that could unseal this node.
     fn status(&self) -> SealStatus;
 
-    /// Makes the keyring that comes after `current`, or after this node's file when there is none in the state.
+    /// Builds the successor of `current`, or of this node's keyring file if the state has no keyring. Never changes
+    /// anything.
     ///
     /// # Errors
-    /// What the operator has to do about it. Nothing is changed in any case.
+    /// A message that tells the operator what to do.
     fn prepare(
         &self,
         current: Option<&Keyring>,
@@ -287,16 +273,16 @@ pub trait KeyCustody: Send + Sync {
         given: &[Given],
     ) -> Result<PreparedKeyring, String>;
 
-    /// Opens the root key with every provider that is at hand.
+    /// Tries to unwrap the root key with every available provider.
     ///
     /// # Errors
-    /// What is wrong with what was given.
+    /// A message that describes the invalid credential.
     fn verify(&self, given: &[Given]) -> Result<Vec<ProviderReport>, String>;
 }
 
 impl Service {
-    /// SealStatus. A node that is in no cluster yet has no identities, and tells every client that it is not sealed. Its
-    /// health tells that too.
+    /// Handles `SealStatus`. A node that is not in a cluster yet has no identities, so it tells any client that it is
+    /// unsealed, as its health check does.
     pub(crate) async fn seal_status(
         &self,
         caller: &Caller,
@@ -311,13 +297,13 @@ impl Service {
     }
 }
 
-/// Unseal on a node that is open already. Nothing is made of the credential, and the caller learns only what the health
-/// check tells every client.
+/// Handles `Unseal` on a node that is already unsealed. The credential is ignored, and the caller learns only what the
+/// health check tells every client.
 pub(crate) fn unseal_open_node(_: UnsealInput) -> Answer<()> {
     Answer { output: (), applied_index: 0, age: None }
 }
 
-/// The custody of this node, asked by one request at a time: a passphrase may take a GiB.
+/// Serializes access to this node's key custody, because a passphrase derivation may use a GiB of memory.
 #[derive(Clone)]
 pub(crate) struct Providers {
     custody: Arc<dyn KeyCustody>,
@@ -329,10 +315,10 @@ impl Providers {
         Self { custody, turn: Arc::default() }
     }
 
-    /// Asks the custody when its turn has come, off the threads of the runtime, which have other things to do.
+    /// Takes the lock and runs `work` on a blocking thread.
     ///
-    /// A change that was begun is finished and takes its time, also if the caller does not wait for it; only then does
-    /// the next caller have its turn. A failure takes [`FAILED_ATTEMPT`] at least, so that guessing is slow.
+    /// Once started, the work runs to completion and holds the lock, even if the caller stops waiting. A failure takes
+    /// at least [`FAILED_ATTEMPT`], to slow down guessing.
     async fn ask<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn KeyCustody) -> Result<T, String> + Send + 'static,
@@ -353,7 +339,7 @@ impl Providers {
 }
 
 use_case! {
-    /// Shows the providers that could unseal this node. Like the status of the cluster, the answer needs no quorum.
+    /// Lists the providers that could unseal this node. Like cluster status, it needs no quorum.
     DescribeSeal(SealStatusInput => OfCluster) -> SealStatusOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
 }
 
@@ -366,7 +352,7 @@ impl Administration for DescribeSeal {
         _: &Principal,
     ) -> Result<SealStatusOutput, ApiError> {
         let custody = service.pipeline.extension::<Providers>().custody.clone();
-        // The status asks no provider, so it needs no turn.
+        // Reading the status uses no provider, so it does not need the lock.
         let status = tasks::blocking(move || custody.status()).await;
         let status = status.map_err(|_| ErrorCode::InternalService)?;
         let members = service.replica().members().into_iter().map(|(id, member)| (id, member.client_address));
@@ -375,7 +361,7 @@ impl Administration for DescribeSeal {
 }
 
 use_case! {
-    /// Seals every node that can be reached. Needs no quorum: it is for times of trouble.
+    /// Seals every reachable node. Needs no quorum, because it is for emergencies.
     SealCluster(SealInput => OfCluster) -> SealOutput = |_, _| Ok(OfCluster);
 }
 
@@ -391,7 +377,6 @@ impl Administration for SealCluster {
     }
 }
 
-/// ChangeKeyring, parsed.
 #[derive(Debug)]
 pub(crate) struct ChangeKeyringRequest {
     /// The change, and the credentials for it.
@@ -418,9 +403,9 @@ impl Target for ChangeKeyringRequest {
 }
 
 use_case! {
-    /// Changes the keyring of all nodes.
+    /// Changes the keyring on all nodes.
     ///
-    /// It answers InvalidRequest with what is missing or wrong, and when the keyring has been changed meanwhile.
+    /// Fails with `InvalidRequest` if something is missing or wrong, or if the keyring was changed concurrently.
     ChangeKeyring(ChangeKeyringInput => ChangeKeyringRequest) -> ChangeKeyringOutput = parse_change_keyring;
 }
 
@@ -484,7 +469,7 @@ impl Administration for ChangeKeyring {
     }
 }
 
-/// Returns the kept backups that none of these providers opens, and those that only some of them open.
+/// Returns the retained backups that none of these providers can decrypt, and those that only some of them can.
 fn with_other_providers(
     progress: &BackupProgress,
     providers: &[ProviderFacts],
@@ -495,14 +480,13 @@ fn with_other_providers(
     progress.kept.iter().filter(|kept| opening(kept) < here.len()).cloned().partition(|kept| opening(kept) == 0)
 }
 
-/// VerifyProviders, parsed.
 #[derive(Debug)]
 pub(crate) struct VerifyProvidersRequest {
     given: Arc<Vec<Given>>,
 }
 
 use_case! {
-    /// Opens the root key with every provider that is at hand on this node.
+    /// Tries to unwrap the root key with every provider available on this node.
     VerifyProviders(VerifyProvidersInput => VerifyProvidersRequest) -> VerifyProvidersOutput = parse_verify_providers;
 }
 
@@ -557,7 +541,7 @@ fn new_provider(input: AddProviderInput) -> Result<NewProvider, ApiError> {
         (Some(_), None, None, None) => NewProvider::Keyfile,
         (None, Some(passphrase), None, None) => {
             let memory_mib = input.passphrase_memory_mib.filter(|memory_mib| *memory_mib != 0);
-            // A number that is no u32 is outside of the bounds too.
+            // A number that does not fit in `u32` is out of range anyway.
             let memory_mib = memory_mib.map(|memory_mib| u32::try_from(memory_mib).unwrap_or(u32::MAX));
             NewProvider::Passphrase { passphrase, memory_mib }
         }
@@ -579,13 +563,13 @@ fn provider(input: ProviderInput) -> Result<ProviderId, ApiError> {
     Ok(ProviderId { kind, id: input.id.unwrap_or_default() })
 }
 
-/// The refusal of a request that names no change, or several.
+/// Returns the error for a request that names no change, or more than one.
 fn no_change() -> ApiError {
     ApiError::validation("change: Member must not be null")
 }
 
-/// Proposes until it is known what came of it: under the same id it is applied once. So a leader that dies with the
-/// proposal under way costs a moment and no doubt.
+/// Retries a proposal until its outcome is known or the deadline passes. Reusing the ID makes this idempotent, so a
+/// leader crash with the proposal in flight causes only a short delay, not an unknown outcome.
 pub(crate) async fn settled(replica: &Replica, proposal: Proposal, deadline: Instant) -> Result<Receipt, ApiError> {
     let mut in_doubt = false;
     loop {
@@ -614,7 +598,7 @@ mod tests {
 
     use super::*;
 
-    /// Counts who is in it.
+    /// Counts concurrent callers.
     #[derive(Default)]
     struct Slow {
         inside: AtomicUsize,

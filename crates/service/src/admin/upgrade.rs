@@ -1,4 +1,4 @@
-//! Upgrades of the cluster: its level, and the changes that operators make to it.
+//! Operations that show and change the cluster version (level) during upgrades.
 
 use std::time::Duration;
 
@@ -15,38 +15,36 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::not_proposed;
 use crate::service::Service;
 
-/// The level of the cluster, and those that its members know.
+/// The cluster version, and the levels that each member supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradeOutput {
-    /// The level of the cluster.
+    /// The current cluster version.
     pub level: u32,
-    /// True if the level does not rise by itself.
+    /// Whether automatic finalization is on hold.
     pub held: bool,
-    /// Time until it does; `None` if that is not to be expected.
+    /// Time until the level is raised automatically, or `None` if no raise is expected.
     pub rises_in: Option<Duration>,
-    /// Every member, by id.
+    /// All members, ordered by ID.
     pub nodes: Vec<NodeLevels>,
 }
 
-/// The levels of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeLevels {
-    /// The member.
     pub id: NodeId,
-    /// The levels, or the reason why they are not known.
+    /// The member's levels, or why they are unavailable.
     pub result: Result<KnownLevels, String>,
 }
 
-/// The levels that a node knows, as it reports them.
+/// The levels that a node reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownLevels {
-    /// The version that it runs.
+    /// The release that the node runs.
     pub version: String,
-    /// The oldest level that the version knows.
+    /// The oldest level that the release supports.
     pub oldest: u32,
-    /// The newest.
+    /// The newest level that the release supports.
     pub newest: u32,
-    /// The level that a program must know to read the node's files.
+    /// The level that a binary must support to read the node's files.
     pub in_files: u32,
 }
 
@@ -87,7 +85,7 @@ answers! {
 }
 
 use_case! {
-    /// Shows the level of the cluster and the releases of its members. It is answered without a quorum too.
+    /// Reports the cluster version and each member's release. Works without a quorum.
     DescribeUpgrade(UpgradeStatusInput => OfCluster) -> UpgradeOutput = |_, _| Ok(OfCluster), action = DescribeCluster;
 }
 
@@ -104,7 +102,7 @@ impl Administration for DescribeUpgrade {
 }
 
 use_case! {
-    /// Has the level stay until it is raised by hand. Doing it again is harmless.
+    /// Holds the level until it is raised manually. Idempotent.
     HoldUpgrade(HoldUpgradeInput => OfCluster) -> UpgradeOutput = |_, _| Ok(OfCluster);
 }
 
@@ -123,9 +121,9 @@ impl Administration for HoldUpgrade {
 }
 
 use_case! {
-    /// Raises the level to the newest one that a member knows. Doing it again is harmless.
+    /// Raises the level to the newest one that any member supports. Idempotent.
     ///
-    /// It answers InvalidRequest when a member does not know that level, or does not answer.
+    /// Fails with InvalidRequest if a member does not support that level or does not respond.
     FinalizeUpgrade(FinalizeUpgradeInput => OfCluster) -> UpgradeOutput = |_, _| Ok(OfCluster);
 }
 
@@ -143,7 +141,6 @@ impl Administration for FinalizeUpgrade {
     }
 }
 
-/// RevertUpgrade, parsed.
 #[derive(Debug)]
 pub(crate) struct RevertUpgradeRequest {
     level: Level,
@@ -152,10 +149,10 @@ pub(crate) struct RevertUpgradeRequest {
 no_resource!(RevertUpgradeRequest);
 
 use_case! {
-    /// Takes a level back. Doing it again is harmless, and waits for members that were not done with it.
+    /// Reverts a level. Idempotent: a retry waits for members that have not finished the downgrade.
     ///
-    /// It answers InvalidRequest when the cluster has another level, when records need it, and when a member does not
-    /// answer.
+    /// Fails with InvalidRequest if the cluster is at another level, if state records require the level, or if a member
+    /// does not respond.
     RevertUpgrade(RevertUpgradeInput => RevertUpgradeRequest) -> UpgradeOutput = parse_revert_upgrade;
 }
 
@@ -181,7 +178,7 @@ impl Administration for RevertUpgrade {
 
 fn changed(result: Result<UpgradeStatus, UpgradeError>) -> Result<UpgradeOutput, ApiError> {
     result.map(UpgradeOutput::from).map_err(|error| match error {
-        // An answer, not a failure: clients do not try it again by themselves.
+        // This is a definitive rejection, so use a code that clients do not retry.
         UpgradeError::NotAllowed(why) => ApiError::new(ErrorCode::InvalidRequest, why),
         UpgradeError::Refused(error) => error,
         UpgradeError::Unfinished(error) => not_proposed(error),

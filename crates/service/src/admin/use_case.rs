@@ -12,17 +12,18 @@ use crate::pipeline::throttle::Turn;
 use crate::pipeline::{RequestContext, UseCase, deadline};
 use crate::service::Service;
 
-/// A use case of operators that acts on the nodes, not on the replicated state alone.
+/// An administrative use case that acts on nodes, and not only on the replicated state.
 pub(crate) trait Administration: UseCase {
-    /// True if the operation is performed without a quorum too.
+    /// True if the operation also works without a quorum.
     const WITHOUT_QUORUM: bool = false;
 
-    /// The members or keys that are changed, for the record; `None` for an operation that changes none.
+    /// Describes the affected members or keys for the audit record and the log. Returns `None` if the operation changes
+    /// none.
     fn subject(_: &Self::Request) -> Option<String> {
         None
     }
 
-    /// Performs the request on this node, and through it on the others.
+    /// Performs the request on this node, which contacts other nodes as needed.
     fn perform(
         request: Authorized<'_, Self::Request>,
         service: &Service,
@@ -31,10 +32,10 @@ pub(crate) trait Administration: UseCase {
 }
 
 impl Service {
-    /// Runs a use case of administration.
+    /// Runs an administrative use case.
     ///
     /// # Errors
-    /// Errors of authentication, authorization and the use case; ServiceUnavailable without a quorum, if it needs one.
+    /// Authentication, authorization and use case errors; ServiceUnavailable if it needs a quorum and there is none.
     pub(crate) async fn administer<U: Administration>(
         &self,
         caller: &Caller,
@@ -60,7 +61,7 @@ impl Service {
         record.subject = U::subject(&request);
         let authorized = authorize(&ctx, U::ACTION, &request, &mut record.decision)?;
         let (principal, applied_index) = (ctx.principal.clone(), ctx.index());
-        // A compaction may take twenty minutes, and would keep every secret of this state in memory.
+        // A compaction may take twenty minutes. Holding this snapshot would pin all of its secrets in memory.
         drop(ctx);
         let output = Box::pin(U::perform(authorized, self, &principal)).await?;
         if let Some(subject) = &record.subject {
@@ -69,7 +70,7 @@ impl Service {
         Ok(Answer { output, applied_index, age: None })
     }
 
-    /// Lets an operator in, for as long as the turn is kept.
+    /// Admits and authenticates an operator. The request counts as in flight until the returned permit is dropped.
     async fn admit_operator<'a>(
         &'a self,
         caller: &'a Caller,
@@ -80,7 +81,8 @@ impl Service {
         if replica.members().is_empty() {
             return Err(in_no_cluster(replica.id()));
         }
-        // Operators have no share: what they do is rare, and most needed when there is contention.
+        // Operators are exempt from per-principal throttling: their requests are rare, and matter most under
+        // contention.
         let turn = pipeline.enter(caller)?;
         let ctx = if without_quorum {
             let soon = Instant::now() + STATUS_BARRIER_TIME;
@@ -99,11 +101,11 @@ impl Service {
     }
 }
 
-/// The answer of a node that was started and not added. It has no identities, so it could only say that the caller is
-/// unknown.
+/// Returns the error for a node that has started but has not been added to a cluster. It has no identities, so
+/// authentication would misleadingly report an unknown caller.
 pub(crate) fn in_no_cluster(id: NodeId) -> ApiError {
     ApiError::new(ErrorCode::ServiceUnavailable, format!("node {id} is in no cluster yet; ask one that is a member"))
 }
 
-/// Longest time that a status waits for a quorum. After that, this node decides on the caller by its own state.
+/// How long a status request waits for a quorum. After that, the caller is authorized against this node's local state.
 const STATUS_BARRIER_TIME: Duration = Duration::from_secs(1);

@@ -1,23 +1,22 @@
-//! Events in answers.
+//! Audit events as CloudTrail responses present them.
 
 use api::{Entries, Value, answers};
 use audit::{Located, Page, Place, Resource, cloudtrail};
 use types::{Timestamp, limits};
 
-/// A page of events.
 pub(crate) struct Events {
     pub(super) events: Vec<Event>,
     pub(super) next_token: Option<String>,
 }
 
-/// An event with its whole record.
+/// An event and its full record.
 pub(super) struct Event {
     pub(super) located: Located,
     source: String,
     json: String,
 }
 
-/// Writes the events of a page that fit into an answer. Returns the place to go on from if there are more.
+/// Serializes as many events of a page as fit in a response. Also returns the position to resume from, if more remain.
 pub(super) fn fitting(page: Page) -> (Vec<Event>, Option<Place>) {
     let (mut events, mut bytes, mut last) = (Vec::new(), 0, None);
     for located in page.records {
@@ -32,12 +31,12 @@ pub(super) fn fitting(page: Page) -> (Vec<Event>, Option<Place>) {
     (events, page.next)
 }
 
-/// A moment in whole seconds, as the event itself shows it.
+/// Truncates a timestamp to whole seconds, the precision of the event's JSON.
 const fn in_seconds(moment: Timestamp) -> Timestamp {
     Timestamp::from_millis(moment.as_millis() / 1_000 * 1_000)
 }
 
-/// An object of an event.
+/// A resource that an event refers to.
 struct Object<'a>(&'a Resource);
 
 answers! {

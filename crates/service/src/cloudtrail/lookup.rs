@@ -1,4 +1,4 @@
-//! LookupEvents, and the search that asks for more at once.
+//! CloudTrail's LookupEvents, and SearchEvents, which extends it with combined filters and larger pages.
 
 use std::time::Duration;
 
@@ -14,18 +14,17 @@ use crate::pipeline::authorize::{Action, Authorized, also_allowed};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::{Read, RequestContext};
 
-/// Events of a page of LookupEvents, and its default.
+/// Allowed page sizes for LookupEvents. The maximum is also the default.
 const PAGE: std::ops::RangeInclusive<i64> = 1..=50;
-/// Events of a page of SearchEvents.
+/// Allowed page sizes for SearchEvents.
 const LARGE_PAGE: std::ops::RangeInclusive<i64> = 1..=1_000;
-/// Events are found for so long. Source: AWS API reference, LookupEvents.
+/// How far back events can be looked up. Source: AWS API reference, LookupEvents.
 const LOOKUP_TIME: Duration = Duration::from_hours(90 * 24);
-/// First byte of a token's binding, so that no token of another listing is good here.
+/// First byte of a pagination token's binding, which keeps tokens of other listings from being valid here.
 const BINDING: u8 = 48;
-/// Error code that stands for every error.
+/// The error code filter that matches any error.
 const ANY_ERROR: &str = "*";
 
-/// A search, parsed.
 #[derive(Debug, Default)]
 pub(crate) struct EventsRequest {
     attributes: Vec<Attribute>,
@@ -35,14 +34,14 @@ pub(crate) struct EventsRequest {
     next_token: Option<String>,
     in_all_regions: bool,
     of_all_accounts: bool,
-    /// Tells whether the request is for a category without events.
+    /// Whether the request is for an event category that never has events.
     is_empty: bool,
 }
 
 no_resource!(EventsRequest);
 
 use_case! {
-    /// Finds events of the caller's account and region.
+    /// Looks up events in the caller's account and region.
     LookupEvents(LookupEventsInput => EventsRequest) -> Events = parse_lookup_events;
 }
 
@@ -69,7 +68,7 @@ fn parse_lookup_events(input: LookupEventsInput, _: &Namespace) -> Result<Events
 }
 
 use_case! {
-    /// Finds events by several attributes, of all regions and, for operators, of all accounts.
+    /// Searches events by several attributes, across all regions and, for operators, all accounts.
     SearchEvents(SearchEventsInput => EventsRequest) -> Events = parse_search_events, action = LookupEvents;
 }
 
@@ -168,7 +167,7 @@ async fn find(request: &EventsRequest, ctx: &RequestContext<'_>) -> Result<Event
     Ok(Events { events, next_token: next.map(|place| sealed(ctx, &binding, place)) })
 }
 
-/// End of a range of time. Events show whole seconds, and so do most clients.
+/// Extends a whole-second end time to the end of that second, because events and most clients show only whole seconds.
 fn end_of_second(end: Timestamp) -> Timestamp {
     if end.as_millis().is_multiple_of(1_000) { end.plus(Duration::from_millis(999)) } else { end }
 }
@@ -177,7 +176,8 @@ fn unreadable(reason: &Unavailable) -> ApiError {
     ApiError::new(ErrorCode::ServiceUnavailable, format!("The audit trail cannot be read: {reason}."))
 }
 
-/// Bytes of a search that its tokens are bound to. The size of a page may change.
+/// Returns the search parameters that pagination tokens are bound to. The page size is excluded, so it may change
+/// between pages.
 fn binding(request: &EventsRequest, ctx: &RequestContext<'_>) -> Vec<u8> {
     let EventsRequest { attributes, from, until, in_all_regions, of_all_accounts, .. } = request;
     let mut bytes = vec![BINDING, u8::from(*in_all_regions), u8::from(*of_all_accounts)];
@@ -213,13 +213,13 @@ fn named(attribute: &Attribute) -> (&'static str, &str) {
     }
 }
 
-/// The token of a place in a search.
+/// Encrypts a search position into a pagination token.
 fn sealed(ctx: &RequestContext<'_>, binding: &[u8], place: Place) -> String {
     let place = [place.time.as_millis(), place.node, place.sequence].map(u64::to_le_bytes).concat();
     URL_SAFE_NO_PAD.encode(ctx.barrier.seal(SealedKind::NextToken, binding, &place))
 }
 
-/// The place that a token of this search stands for.
+/// Decrypts a pagination token of this search into a position.
 fn opened(ctx: &RequestContext<'_>, binding: &[u8], token: &str) -> Result<Place, ApiError> {
     let place = || {
         let sealed = URL_SAFE_NO_PAD.decode(token).ok()?;

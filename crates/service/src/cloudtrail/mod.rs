@@ -1,4 +1,4 @@
-//! The audit trail as clients see it: the operations of AWS CloudTrail on events, and on the one trail that there is.
+//! The CloudTrail API over the audit trail: event lookup, and operations that describe the single built-in trail.
 
 mod events;
 mod lookup;

@@ -1,4 +1,4 @@
-//! The one trail that there is, for tools that check an account of AWS: it covers everything and is always on.
+//! The single built-in CloudTrail trail, for tools that audit AWS accounts. It covers all events and is always on.
 
 use api::answers;
 use api::audit::{DescribeTrailsInput, GetEventSelectorsInput, GetTrailInput, GetTrailStatusInput, ListTrailsInput};
@@ -10,18 +10,16 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 
-/// Name of the trail.
 const NAME: &str = "conclave";
-/// Characters of a trail's name or ARN.
+/// Allowed length of a trail name or ARN, in characters.
 const NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=2_048;
 
-/// A request for all trails, or for those of these names.
+/// A request for the named trails, or for all trails if `names` is empty.
 #[derive(Debug)]
 pub(crate) struct TrailsRequest {
     names: Vec<String>,
 }
 
-/// A request for one trail.
 #[derive(Debug)]
 pub(crate) struct TrailRequest {
     given: String,
@@ -47,10 +45,7 @@ impl TrailRequest {
         Ok(Self { given })
     }
 
-    /// The trail's ARN.
-    ///
-    /// # Errors
-    /// TrailNotFound for every other trail.
+    /// Returns the trail's ARN, or TrailNotFound if the request names any other trail.
     fn found(&self, ctx: &RequestContext<'_>) -> Result<String, ApiError> {
         let arn = arn(ctx);
         if [NAME, arn.as_str()].contains(&self.given.as_str()) {
@@ -69,7 +64,7 @@ fn home_region(ctx: &RequestContext<'_>) -> String {
     ctx.regions.first().unwrap_or(&ctx.namespace.region).as_str().to_owned()
 }
 
-/// The trail as answers describe it.
+/// The trail as responses describe it.
 pub(crate) struct Trail {
     arn: String,
     home_region: String,
@@ -84,35 +79,30 @@ impl Trail {
     }
 }
 
-/// ListTrails' answer.
 pub(crate) struct ListedTrails {
     trails: Vec<ListedTrail>,
 }
 
 struct ListedTrail(Trail);
 
-/// DescribeTrails' answer.
 pub(crate) struct DescribedTrails {
     trails: Vec<Trail>,
 }
 
-/// GetTrail's answer.
 pub(crate) struct FoundTrail {
     trail: Trail,
 }
 
-/// GetTrailStatus' answer.
 pub(crate) struct TrailStatus {
     latest_delivery: Timestamp,
 }
 
-/// GetEventSelectors' answer.
 pub(crate) struct EventSelectors {
     arn: String,
     selectors: Vec<EverySelector>,
 }
 
-/// The selector of all events.
+/// The event selector that matches all events.
 struct EverySelector;
 
 answers! {
@@ -161,17 +151,17 @@ answers! {
 }
 
 use_case! {
-    /// Lists the trail.
+    /// Lists the built-in trail.
     ListTrails(ListTrailsInput => TrailsRequest) -> ListedTrails = |_, _| Ok(TrailsRequest { names: Vec::new() });
-    /// Describes the trail, unless others are asked for.
+    /// Describes the built-in trail, unless the request names only other trails.
     DescribeTrails(DescribeTrailsInput => TrailsRequest) -> DescribedTrails
         = |input, _| Ok(TrailsRequest { names: input.trail_name_list.unwrap_or_default() });
-    /// Describes the trail.
+    /// Describes the built-in trail.
     GetTrail(GetTrailInput => TrailRequest) -> FoundTrail = |input, _| TrailRequest::parse("name", input.name);
-    /// Tells that the trail is on.
+    /// Reports that the trail is logging.
     GetTrailStatus(GetTrailStatusInput => TrailRequest) -> TrailStatus
         = |input, _| TrailRequest::parse("name", input.name);
-    /// Tells that the trail has all events.
+    /// Reports that the trail covers all events.
     GetEventSelectors(GetEventSelectorsInput => TrailRequest) -> EventSelectors
         = |input, _| TrailRequest::parse("trailName", input.trail_name);
 }

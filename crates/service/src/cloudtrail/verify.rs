@@ -1,4 +1,4 @@
-//! Proofs of the audit trail, for auditors.
+//! Audit trail verification and signed anchors, for auditors.
 
 use api::cluster::{ListTrailAnchorsInput, VerifyTrailInput};
 use api::{Told, Value, answers};
@@ -12,29 +12,27 @@ use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::service::Service;
 
-/// First word of a line with an anchor.
+/// First word of an anchor line.
 const ANCHOR: &str = "conclave-anchor-1";
 
-/// VerifyTrail's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifyTrailOutput {
-    /// Every member, by id.
+    /// All members, ordered by ID.
     pub nodes: Vec<NodeTrail>,
 }
 
-/// The audit records of one member.
+/// The verification result of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeTrail {
-    /// The member.
     pub id: NodeId,
-    /// A chain for each node whose records it has, or the reason why they cannot be read.
+    /// One hash chain for each node whose records this member holds, or why they cannot be read.
     pub result: Result<Vec<TrailChain>, String>,
 }
 
-/// ListTrailAnchors's answer.
+/// The response to ListTrailAnchors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrailAnchorsOutput {
-    /// A signed line for each anchor: see `deploy/audit-format.md`.
+    /// One signed line per anchor. The manual describes the format in its audit format reference.
     pub lines: Vec<String>,
 }
 
@@ -53,7 +51,7 @@ answers! {
 }
 
 use_case! {
-    /// Has every member follow the chains of audit records that it has.
+    /// Asks every member to verify the hash chains of the audit records it holds.
     VerifyTrail(VerifyTrailInput => OfCluster) -> VerifyTrailOutput = |_, _| Ok(OfCluster), action = DescribeAuditTrail;
 }
 
@@ -71,7 +69,7 @@ impl Administration for VerifyTrail {
 }
 
 use_case! {
-    /// The anchors of the audit trail, which can be kept elsewhere.
+    /// Lists the audit trail's signed anchors, so that they can be stored outside the cluster.
     ListTrailAnchors(ListTrailAnchorsInput => OfCluster) -> TrailAnchorsOutput = |_, _| Ok(OfCluster),
         action = DescribeAuditTrail;
 }
@@ -83,7 +81,7 @@ impl Administration for ListTrailAnchors {
         _: &Principal,
     ) -> Result<TrailAnchorsOutput, ApiError> {
         let replica = service.replica().clone();
-        // After a year there are a thousand signatures to make.
+        // A year of anchors takes about a thousand signatures, so keep this off the runtime.
         let lines = tasks::blocking(move || signed_anchors(&replica)).await;
         Ok(TrailAnchorsOutput { lines: lines.map_err(|_| ErrorCode::InternalService)? })
     }

@@ -1,10 +1,10 @@
-//! The leader's loop that evaluates alarms.
+//! The leader's alarm evaluation loop.
 //!
-//! The loop keeps nothing a new leader needs. An evaluation proposes only a change, and the change names the version
-//! of the alarm that it was decided on.
+//! The loop holds no state that a new leader needs. An evaluation proposes a command only when the alarm changes, and
+//! the command names the alarm version that it was based on.
 //!
-//! Each region of each account is evaluated by a task of its own, in turns of limited work. Accounts share the worker
-//! threads and the proposals in flight fairly, so expensive alarms delay only their owner.
+//! Each region of each account is evaluated by its own task, in turns of bounded work. Accounts share the worker
+//! threads and in-flight proposals fairly, so expensive alarms delay only their owner.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -25,9 +25,9 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Steps for evaluating one alarm.
+/// Work budget for evaluating one alarm.
 const ALARM_STEPS: u64 = limits::REQUEST_STEPS;
-/// Steps and changes after which a region gives up its worker thread.
+/// Work and number of changes after which a region yields its worker thread.
 const TURN_STEPS: u64 = 1 << 26;
 const TURN_CHANGES: usize = 32;
 /// Changes in flight. Each region has at most [`TURN_CHANGES`] waiters.
@@ -65,7 +65,7 @@ struct Schedule {
     running: HashMap<task::Id, Namespace>,
 }
 
-/// Works until the service is gone, whenever this node leads.
+/// Runs until the service is dropped. Evaluates only while this node is the leader.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, rules: Arc<RuleCache>) {
     let evaluator =
         Arc::new(Evaluator { pipeline, rules, workers: Workers::for_leader(), proposals: FairPool::new(PROPOSALS) });
@@ -127,11 +127,11 @@ fn version(all: &Monitoring, home: &Namespace) -> Version {
     })
 }
 
-/// Returns whether an alarm has something new to look at. A state that was set by hand stays until a period ends.
+/// Returns whether an alarm needs evaluating. A manually set state lasts until the next period ends.
 fn is_due(alarm: &Alarm, last: Timestamp, now: Timestamp, have_changed: bool) -> bool {
     match &alarm.terms.watched {
         Watched::Metric(watch) => {
-            // A leader whose clock was ahead must not silence the alarm until that time has come.
+            // Ignore future timestamps, so that a leader whose clock ran ahead cannot silence the alarm until then.
             let before = [last, alarm.status.updated].into_iter().filter(|at| *at <= now).max().unwrap_or_default();
             evaluated_through(watch, now) > evaluated_through(watch, before)
         }
@@ -140,7 +140,7 @@ fn is_due(alarm: &Alarm, last: Timestamp, now: Timestamp, have_changed: bool) ->
 }
 
 impl Evaluator {
-    /// Evaluates the alarms of a region that became due after `last`; `None` if that has to be repeated.
+    /// Evaluates a region's alarms that became due after `last`. Returns `None` if the evaluation must be retried.
     async fn evaluate_region(self: Arc<Self>, home: Namespace, last: Timestamp) -> Option<Evaluated> {
         let pipeline = self.pipeline.upgrade()?;
         let at = pipeline.clock.now();
@@ -175,7 +175,7 @@ struct Turn {
     next: Option<Arc<str>>,
 }
 
-/// Evaluates the due alarms of a region from a name on, until the turn is over.
+/// Evaluates a region's due alarms, starting at the name `from`, until the turn's budget is spent.
 fn take_turn(
     all: &Monitoring,
     rules: &RuleCache,
@@ -203,7 +203,7 @@ fn take_turn(
     Turn { changes, next: None }
 }
 
-/// Returns the state that tells an alarm's owner about an exhausted budget, unless the alarm already has it.
+/// Returns the state that reports an exhausted budget to the alarm's owner, unless the alarm is already in it.
 fn over_budget(alarm: &Alarm) -> Option<NewState> {
     let next = NewState { value: AlarmState::InsufficientData, reason: OVER_BUDGET.to_owned(), data: None };
     (*alarm.status.reason != *next.reason).then_some(next)

@@ -1,4 +1,4 @@
-//! Operations that change alarms.
+//! CloudWatch operations that create, update and delete alarms.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,35 +21,33 @@ use crate::pipeline::authorize::{Action, also_allowed, may_tag};
 use crate::pipeline::macros::changes;
 use crate::pipeline::validate::Constraints;
 
-/// Actions for one state.
+/// Maximum number of actions per alarm state.
 const ACTIONS: usize = 5;
-/// Alarms that one request names.
+/// Maximum number of alarm names per request.
 pub(super) const NAMES: usize = 100;
 const HOUR: i64 = 60 * 60;
 
 changes! {
     type Change = Option<Command>;
 
-    /// Makes an alarm on a metric, or replaces all of one but its state and its tags.
+    /// Creates or replaces a metric alarm. An existing alarm keeps its state and tags.
     PutMetricAlarm(PutMetricAlarmInput => On<AlarmTerms>) -> () = metric_alarm, change = put;
-    /// The same for an alarm on other alarms.
+    /// Creates or replaces a composite alarm. An existing alarm keeps its state and tags.
     PutCompositeAlarm(PutCompositeAlarmInput => On<AlarmTerms>) -> () = composite_alarm, change = put;
-    /// Gives an alarm a state until its next evaluation. Its actions run.
+    /// Overrides an alarm's state until its next evaluation, and runs the actions for that state.
     SetAlarmState(SetAlarmStateInput => On<NewState>) -> () = new_state, change = set_state;
-    /// Lets alarms tell their topics.
     EnableAlarmActions(EnableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
         change = |request, ctx| enable(request, ctx, Action::EnableAlarmActions, true);
-    /// Keeps alarms from telling their topics.
     DisableAlarmActions(DisableAlarmActionsInput => Named) -> () = |input, home| named(input.alarm_names, home),
         change = |request, ctx| enable(request, ctx, Action::DisableAlarmActions, false);
-    /// Deletes the known ones among some alarms.
+    /// Deletes alarms, ignoring names that do not exist.
     DeleteAlarms(DeleteAlarmsInput => Named) -> () = |input, home| named(input.alarm_names, home), change = delete;
 }
 
-/// A request on several alarms. The first one is its subject.
+/// A request for several alarms. The first one is the request's subject.
 type Named = On<Vec<Subject>>;
 
-/// The members that both kinds of alarms have.
+/// Input fields shared by metric and composite alarms.
 struct Common {
     name: Option<String>,
     description: Option<String>,
@@ -220,7 +218,7 @@ fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<On<NewState>
 fn set_state(request: &On<NewState>, ctx: &RequestContext<'_>) -> Result<Option<Command>, ApiError> {
     // AWS sends no message.
     let alarm = request.subject.find_alarm(ctx).ok_or_else(|| ApiError::new(ErrorCode::NotFound, ""))?;
-    // Composite alarms follow in the same change, so that they miss no state that lasts only a moment.
+    // Update composite alarms in the same command, so that they do not miss a short-lived state.
     let parents = changed_parents(alarm, request.asked.value, ctx);
     let changes = [(alarm.clone(), request.asked.clone())].into_iter().chain(parents);
     Ok(edit(ctx, state_edits(changes, ctx)))
@@ -236,7 +234,7 @@ fn named(names: Option<Vec<String>>, home: &Namespace) -> Result<Named, ApiError
     Ok(first.with(names.iter().map(|name| Subject::alarm(home, name)).collect()))
 }
 
-/// The known alarms of a request, if the caller may act on all that it names.
+/// Authorizes `action` on every named alarm and returns those that exist.
 fn known<'v>(request: &Named, ctx: &'v RequestContext<'_>, action: Action) -> Result<Vec<&'v Arc<Alarm>>, ApiError> {
     request.asked.iter().try_for_each(|subject| also_allowed(ctx, action, subject))?;
     Ok(request.asked.iter().filter_map(|subject| subject.find_alarm(ctx)).collect())
@@ -253,7 +251,7 @@ fn delete(request: &Named, ctx: &RequestContext<'_>) -> Result<Option<Command>, 
     Ok(edit(ctx, gone.iter().map(|alarm| alarm.edit(AlarmChange::Delete)).collect()))
 }
 
-/// The command for some edits; `None` for none.
+/// Returns the command that applies `edits`, or `None` if there are none.
 pub(super) fn edit(ctx: &RequestContext<'_>, edits: Vec<AlarmEdit>) -> Option<Command> {
     (!edits.is_empty()).then(|| Command::EditAlarms(EditAlarms { home: ctx.namespace.clone(), edits }))
 }

@@ -1,7 +1,7 @@
-//! The loop that counts a node's audit records into metrics and usage.
+//! Background task that aggregates a node's audit records into metrics and usage.
 //!
 //! Each node counts its own records. The leader also counts its copies of the records of nodes that have left the
-//! cluster. A node that is down counts what it owes when it is back.
+//! cluster. A node that was down catches up when it restarts.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -16,12 +16,12 @@ use super::propose;
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
-/// Pause between two reports. Alarms wait for longer than that before they look at a period.
+/// Interval between reports. Alarms wait longer than this before they evaluate a period.
 const COUNT_EVERY: Duration = Duration::from_secs(10);
-/// Records of one report.
+/// Maximum number of records per report.
 const RECORDS_AT_ONCE: u64 = 1_000_000;
 
-/// Works until the service is gone.
+/// Runs until the service is dropped.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     loop {
         tokio::time::sleep(COUNT_EVERY).await;
@@ -36,7 +36,8 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     }
 }
 
-/// Reports the records of a node up to `end`, unless something fails. The next turn goes on where the state is.
+/// Reports a node's records up to `end`, stopping at the first failure. The next call resumes from the position in the
+/// replicated state.
 pub(crate) async fn count(pipeline: &Pipeline<impl Replicated>, node: NodeId, end: u64) {
     let (mut reported, mut budgets) = (0, FilterBudgets::default());
     loop {

@@ -1,7 +1,8 @@
-//! Walks over composite alarm rules while a write is planned.
+//! Validation and traversal of composite alarm rules while a write is planned.
 //!
-//! Planning cannot yield, so these walks get a small part of the request's budget. [`PLAN_STEPS`] covers the largest
-//! possible region once its rules are cached. A walk that runs out has cached some of them, so a retry gets further.
+//! Planning cannot yield, so these traversals get only a small part of the request's budget. [`PLAN_STEPS`] covers the
+//! largest possible region once its rules are cached. A traversal that runs out has cached some rules, so a retry gets
+//! further.
 
 use std::collections::HashSet;
 use std::sync::{Arc, OnceLock};
@@ -15,9 +16,9 @@ use super::validate::refused;
 use crate::pipeline::RequestContext;
 
 const PLAN_STEPS: u64 = 1 << 25;
-/// Steps for finding the parents that change together with a child.
+/// Work budget for finding the parents that change together with a child.
 const PARENT_STEPS: u64 = 1 << 23;
-/// Composite alarms that change together with a child.
+/// Maximum number of composite alarms updated together with a child.
 const PARENTS_AT_ONCE: usize = 16;
 const LOADING: &str = "The node is still loading the rules of this region's composite alarms. Retry the request.";
 
@@ -83,7 +84,7 @@ fn walk<T>(ctx: &RequestContext<'_>, limit: u64, job: impl FnOnce(&RuleCache, &S
     result
 }
 
-/// SDKs retry this error by themselves.
+/// Returns `Throttling`, which SDKs retry automatically.
 fn loading(_: OverBudget) -> ApiError {
     ApiError::new(ErrorCode::Throttling, LOADING)
 }

@@ -1,7 +1,7 @@
-//! The leader's loop that sends messages.
+//! The leader's SNS delivery loop.
 //!
-//! The loop starts a courier task for each subscription with waiting messages (`delivery_worker.rs`), and records the
-//! deliveries that couriers complete. It looks at each message once, however long the message waits.
+//! The loop starts a courier task for each subscription with pending messages, and records the deliveries that couriers
+//! complete. It examines each message once, however long the message stays pending.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -21,12 +21,12 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Deliveries that one command records.
+/// Maximum number of deliveries recorded per command.
 const BATCH: usize = 1_000;
-/// Deliveries that the loop dispatches before it lets other tasks run.
+/// Number of deliveries to dispatch before yielding to other tasks.
 const DISPATCHES_PER_TURN: usize = 64;
 
-/// Works until the service is gone, whenever this node leads.
+/// Runs until the service is dropped. Delivers only while this node is the leader.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Receivers>) {
     let mut current: Option<Dispatcher> = None;
     loop {
@@ -36,7 +36,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Receiv
         }
         let Some(pipeline) = pipeline.upgrade() else { return };
         let local = pipeline.replicated.local_state();
-        // A restored cluster may hold messages that the one before it has sent.
+        // A restored cluster may contain messages that the original cluster already sent.
         let has_work = local.state.monitoring().notices().next().is_some() && !local.state.is_held();
         let term = pipeline.replicated.leading_term().filter(|_| has_work);
         current = current.filter(|dispatcher| Some(dispatcher.term) == term && !dispatcher.has_failed);
@@ -44,7 +44,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, receivers: Arc<Receiv
             dispatcher.dispatch(&local.state).await;
             dispatcher.record(&pipeline).await;
         } else if let Some(term) = term
-            // The leader before may have recorded deliveries that this node has not applied yet.
+            // The previous leader may have recorded deliveries that this node has not applied yet.
             && let Ok(published) = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await
         {
             current.insert(Dispatcher::new(term, &pipeline, receivers.clone())).dispatch(&published.state).await;

@@ -1,11 +1,12 @@
-//! Delivery to one subscription.
+//! Message delivery to one SNS subscription.
 //!
-//! A subscription gets one message at a time, in publication order. A message that the receiver rejects permanently is
-//! dropped at once. One that has failed three times lets later ones pass, and is given up after a day.
+//! A subscription receives one message at a time, in publication order. A message that the receiver rejects permanently
+//! is dropped immediately. One that has failed three times no longer blocks later messages, and is abandoned after a
+//! day.
 //!
 //! Connections and worker threads are shared fairly between accounts, so neither dead receivers nor expensive filter
-//! policies delay another account. Receivers that have just failed use a pool of their own, so retries do not delay
-//! the healthy receivers of the same account either.
+//! policies delay another account. Receivers that have just failed use a separate pool, so retries do not delay healthy
+//! receivers in the same account either.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -26,9 +27,9 @@ use crate::pipeline::Pipeline;
 /// Attempts in flight. The queues need no limit of their own, since each subscription has at most one waiter.
 const ATTEMPTS: PoolLimits = PoolLimits { capacity: 128, share_percent: 25, waiters: usize::MAX };
 const RETRIES: PoolLimits = PoolLimits { capacity: 64, share_percent: 25, waiters: usize::MAX };
-/// Steps for applying one filter policy to one message.
+/// Work budget for applying one filter policy to one message.
 const FILTER_STEPS: u64 = 1 << 26;
-/// Attempts that follow each other after the short pause. Source: the default delivery policy of SNS.
+/// Number of initial attempts, separated by the short pause. Source: the default SNS delivery policy.
 const FIRST_TRIES: u32 = 3;
 const SHORT_PAUSE: Duration = Duration::from_secs(20);
 const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
@@ -60,7 +61,7 @@ pub(super) struct Couriers {
     reports: mpsc::Sender<Report>,
 }
 
-/// The progress of one subscription that the state does not have, by message uid.
+/// A subscription's delivery progress that is not in the replicated state, by message UID.
 #[derive(Default)]
 struct Progress {
     /// The number of failed attempts, and the reason for the last one.
@@ -123,7 +124,7 @@ impl Couriers {
         Self { pipeline, receivers, attempts, retries, workers: Workers::for_leader(), reports }
     }
 
-    /// Delivers the messages of a subscription until the state has none left.
+    /// Delivers a subscription's messages until none are pending.
     pub(super) async fn serve(self: Arc<Self>, route: Route) -> Route {
         let (mut progress, mut pool) = (Progress::default(), &self.attempts);
         loop {
@@ -178,7 +179,7 @@ impl Couriers {
         let (account, receivers) = (topic.home.account, self.receivers.clone());
         let prepared = self.workers.run(account, move || {
             let wanted = wants(&subscription, &notice, &Steps::new(FILTER_STEPS));
-            // An unwanted message does less harm than a lost alarm, so an undecided one is sent.
+            // An unwanted message does less harm than a lost alarm, so send it if the filter ran out of budget.
             let outgoing = (wanted != Ok(false)).then(|| receivers.prepare(&topic, &subscription, &notice, now));
             (outgoing, wanted.is_err())
         });
@@ -218,7 +219,7 @@ impl Progress {
         for notice in waiting.filter(|notice| !self.completed.contains(&notice.uid)) {
             let (failures, reason) =
                 self.failures.get(&notice.uid).map_or((0, ""), |(count, reason)| (*count, reason.as_str()));
-            // The first attempt is always made: the message may only look old, by the clock of a former leader.
+            // Always make the first attempt: a previous leader's clock may have made the message look old.
             if failures > 0 && notice.at.plus_days(KEPT_DAYS) < now {
                 let failure = Failure::permanent(format!("gave up after a day: {reason}"));
                 return Next::Abandon(notice.uid, Outcome::Failed(failure));
@@ -231,7 +232,7 @@ impl Progress {
                 break;
             }
         }
-        // Without a choice, the state still lists deliveries that are complete.
+        // Nothing was chosen, so the state only lists deliveries that have already completed.
         let Some((round, notice)) = chosen else { return Next::Wait(POLL_INTERVAL) };
         let topic = all.topic(&route.home, &route.topic).filter(|_| state.is_open(route.home.account));
         match topic.and_then(|topic| Some((topic, topic.subscription(&route.subscription)?))) {

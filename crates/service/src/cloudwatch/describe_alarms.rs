@@ -19,11 +19,11 @@ use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 
 const PAGE: u16 = 100;
-/// Steps to compare an alarm with a query, apart from its rule and its metric.
+/// Work budget charged for matching an alarm against a query, excluding its rule and metric.
 const ALARM_STEPS: u64 = 1_024;
-/// Bytes of the alarms in a response to DescribeAlarmsForMetric, which has no pages.
+/// Size limit for the alarms in a `DescribeAlarmsForMetric` response, which is not paginated.
 const UNPAGED_BYTES: usize = 4 << 20;
-/// The types of alarms, and whether they are composite. The cluster has no alarms on logs.
+/// Alarm types, and whether each is composite. Log alarms are not supported.
 const TYPES: [(&str, Option<bool>); 3] =
     [("CompositeAlarm", Some(true)), ("MetricAlarm", Some(false)), ("LogAlarm", None)];
 const EVENT_KINDS: [(&str, AlarmEventKind); 3] = [
@@ -31,15 +31,13 @@ const EVENT_KINDS: [(&str, AlarmEventKind); 3] = [
     ("StateUpdate", AlarmEventKind::StateUpdate),
     ("Action", AlarmEventKind::Action),
 ];
-/// The orders of a listing, and whether the oldest entry comes first.
+/// Sort orders, and whether each is ascending.
 pub(super) const ORDERS: [(&str, bool); 2] = [("TimestampDescending", false), ("TimestampAscending", true)];
 
 use_case! {
-    /// Lists alarms by name.
     DescribeAlarms(DescribeAlarmsInput => AlarmsQuery) -> Alarms = alarms_query;
-    /// Lists the alarms on one metric.
     DescribeAlarmsForMetric(DescribeAlarmsForMetricInput => MetricQuery) -> AlarmsOfMetric = metric_query;
-    /// Lists the changes of alarms, those of deleted ones too.
+    /// Lists alarm history, including that of deleted alarms.
     DescribeAlarmHistory(DescribeAlarmHistoryInput => HistoryQuery) -> History = history_query;
 }
 
@@ -55,7 +53,7 @@ pub(crate) struct AlarmsQuery {
     state: Option<AlarmState>,
     action_prefix: Option<String>,
     size: usize,
-    /// Name of the first alarm of the page.
+    /// Name of the first alarm on the page.
     from: String,
 }
 
@@ -85,7 +83,7 @@ fn alarms_query(input: DescribeAlarmsInput, _: &Namespace) -> Result<AlarmsQuery
 }
 
 impl AlarmsQuery {
-    /// Applies every condition but `children_of`.
+    /// Applies every filter except `children_of`.
     fn selects(&self, alarm: &Alarm, rules: &RuleCache, steps: &Steps) -> Result<bool, OverBudget> {
         steps.take(ALARM_STEPS);
         let has_action = |start: &String| {
@@ -105,7 +103,7 @@ impl AlarmsQuery {
     }
 }
 
-/// Returns the bytes of an alarm's texts of variable length, apart from its actions.
+/// Returns the size of an alarm's variable-length fields, excluding its actions.
 fn alarm_bytes(alarm: &Alarm) -> usize {
     let watched = match &alarm.terms.watched {
         Watched::Metric(watch) => metric_bytes(&watch.metric),
@@ -192,7 +190,7 @@ pub(crate) struct HistoryQuery {
     times: std::ops::RangeInclusive<Timestamp>,
     is_ascending: bool,
     size: usize,
-    /// Sequence of the first entry of the page.
+    /// Sequence number of the first entry on the page.
     from: Option<u64>,
 }
 
@@ -245,7 +243,7 @@ pub(crate) struct History {
 
 struct Item(Arc<AlarmEvent>);
 
-/// An alarm in an answer: the members that all alarms have, and those of its kind.
+/// An alarm in a response: the common fields, followed by those of its type.
 struct Described(Arc<Alarm>);
 struct OfAll<'a>(&'a Alarm);
 struct OfMetric<'a>(&'a MetricWatch);

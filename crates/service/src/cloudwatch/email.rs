@@ -1,4 +1,4 @@
-//! E-mails, by the one server that the operator names.
+//! Email delivery through the SMTP server that the operator configures.
 
 use std::net::IpAddr;
 use std::time::{Duration, UNIX_EPOCH};
@@ -20,35 +20,33 @@ use super::receivers::{Failure, SEND_TIMEOUT};
 /// Bytes of text in one encoded word, which keep a line within the 76 characters of RFC 2047.
 const ENCODED_WORD_BYTES: usize = 39;
 
-/// A server of SMTP.
+/// SMTP server settings.
 #[derive(Debug)]
 pub struct MailServer {
-    /// Name or address of the host.
+    /// Host name or IP address.
     pub host: String,
-    /// The port.
     pub port: u16,
-    /// The encryption of the connection.
     pub tls: MailTls,
-    /// Authorities of the server in PEM; `None` for those of the system.
+    /// CA certificates for the server, in PEM format. `None` uses the system trust store.
     pub authorities: Option<String>,
-    /// User and password.
+    /// User name and password.
     pub login: Option<(String, Plaintext)>,
-    /// Address of the sender.
+    /// Sender address.
     pub from: String,
-    /// Domains that e-mails may go to.
+    /// Allowed recipient domains.
     pub domains: Vec<String>,
     /// The name in the EHLO greeting. Defaults to the host name if it is fully qualified, else to the sender's domain.
     pub ehlo_name: Option<String>,
 }
 
-/// Ways of encrypting a connection to a server of SMTP.
+/// TLS mode of an SMTP connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MailTls {
     /// The server must offer STARTTLS.
     #[default]
     StartTls,
-    /// TLS from the first byte.
+    /// Implicit TLS.
     Tls,
     /// No encryption, for a relay on the same machine.
     None,
@@ -93,7 +91,7 @@ impl Mailer {
     }
 
     pub(super) fn allows(&self, to: &Address) -> bool {
-        // Old relays take such a local part for a route to another domain.
+        // Old relays interpret such a local part as a route to another domain.
         let is_route = to.user().contains(['%', '!', '@']);
         !is_route && self.domains.iter().any(|domain| domain.eq_ignore_ascii_case(to.domain()))
     }

@@ -1,7 +1,7 @@
-//! The endpoints of subscriptions.
+//! Parsing and masking of subscription endpoints.
 //!
-//! A webhook URL can contain a user name and a password for HTTP Basic authentication. They are stored with the
-//! subscription and sent to the receiver. No response, log or policy condition contains the password.
+//! A webhook URL can contain a user name and password for HTTP Basic authentication. They are stored with the
+//! subscription and sent to the receiver. The password never appears in a response, log or policy condition.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

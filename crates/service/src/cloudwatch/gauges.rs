@@ -1,4 +1,4 @@
-//! The loop that measures gauges each minute, and ends old points.
+//! Background task that samples gauges every minute and expires old data points.
 
 use std::collections::BTreeMap;
 use std::sync::{OnceLock, Weak};
@@ -16,12 +16,12 @@ use crate::pipeline::replicated::Replicated;
 use crate::rotation::rotate_secret::describe as describe_rotation;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(60);
-/// Pause between two estimates of the month's cost, as AWS has it. An estimate looks at every secret.
+/// Interval between estimates of the month's cost, as on AWS. Each estimate scans every secret.
 const ESTIMATE_EVERY: Duration = Duration::from_hours(6);
-/// Points of one command.
+/// Maximum number of data points per command.
 const POINTS_AT_ONCE: usize = 1_000;
 
-/// Works until the service is gone.
+/// Runs until the service is dropped.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -> u64) {
     let mut estimated = Timestamp::ZERO;
     loop {
@@ -29,7 +29,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>, sink_lag: impl Fn() -
         let Some(pipeline) = pipeline.upgrade() else { return };
         let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
         let cluster = published.state.cluster().filter(|_| published.state.is_monitored());
-        // Facts of the cluster are metrics of the first account, in the default region.
+        // Cluster-wide metrics belong to the first account, in the default region.
         let Some((cluster, region)) = cluster.zip(pipeline.regions.first()) else { continue };
         let home = Namespace { account: cluster.account, region: region.clone() };
         if let lag @ 1.. = sink_lag() {
@@ -86,7 +86,7 @@ fn of_state(state: &State, now: Timestamp) -> Gauges {
     let going = state.keys_due(Timestamp::from_millis(u64::MAX)).filter_map(|id| {
         let key = state.encryption_key(&id)?;
         let KeyState::PendingDeletion { ends, .. } = key.state else { return None };
-        // Whole hours, so that a key costs one point an hour and not sixty.
+        // Round to whole hours, so that a key produces one data point per hour instead of sixty.
         let seconds = ends.since(now).as_secs() / 3_600 * 3_600;
         Some((
             Namespace { account: key.account, region: key.region.clone()? },
@@ -98,7 +98,7 @@ fn of_state(state: &State, now: Timestamp) -> Gauges {
     gauges
 }
 
-/// The cost of each account's month so far.
+/// Returns each account's month-to-date cost.
 fn charges(state: &State, prices: &Prices, region: &Region, now: Timestamp) -> Vec<(Namespace, Gauge, Decimal)> {
     let mut sums: BTreeMap<_, Decimal> = BTreeMap::new();
     for line in report(state, None, Month::of(now), &GroupBy::Account, prices, now).lines {
@@ -122,7 +122,7 @@ async fn put(pipeline: &Pipeline<Replica>, data: &[Datum]) {
 
 async fn tidy(pipeline: &Pipeline<Replica>) {
     let (published, now) = (pipeline.replicated.local_state(), pipeline.clock.now());
-    // One clock alone may be wrong, and what ends here is gone for good.
+    // Expiry is irreversible and a single clock may be wrong, so use the time that the nodes agree on.
     if tasks::blocking(move || published.state.monitoring().has_to_tidy(now)).await == Ok(true)
         && let Some(not_after) = pipeline.replicated.agreed_time().await
     {

@@ -1,4 +1,5 @@
-//! The audit trail as a log group of CloudWatch Logs. It has one stream, the records of the caller's account and region.
+//! Exposes the audit trail as a CloudWatch Logs log group. Its single stream contains the records of the caller's
+//! account and region.
 
 use std::time::{Duration, Instant};
 
@@ -16,25 +17,24 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 
-/// Records that one search of the trail reads.
+/// Maximum number of records per audit trail search.
 const WINDOW_RECORDS: usize = 1_000;
-/// Time for the records of other nodes to arrive. Newer ones are not shown, so that a reader who follows misses none.
+/// Time allowed for other nodes' records to arrive. Newer records are hidden, so that a client tailing the log misses
+/// none.
 const ARRIVAL_MS: u64 = 1_000;
-/// Time after which a page ends although it is not full.
+/// Time after which a partial page is returned.
 const PAGE_TIME: Duration = Duration::from_secs(1);
-/// Days for which events are found, as in LookupEvents.
+/// How far back events can be searched, as in `LookupEvents`.
 const DAYS: u64 = 90;
 
 use_case! {
-    /// Names the log group.
     DescribeLogGroups(DescribeLogGroupsInput => GroupsQuery) -> Groups = groups_query;
-    /// Names its stream.
     DescribeLogStreams(DescribeLogStreamsInput => On<bool>) -> Streams = streams_query;
-    /// Reads the records that have a pattern, the oldest one first.
+    /// Returns the records that match a pattern, oldest first.
     FilterLogEvents(FilterLogEventsInput => On<EventsQuery>) -> Events = events_query;
 }
 
-/// A search for groups: true if it finds the one that there is.
+/// A log group query, reduced to whether it matches the only group.
 pub(crate) struct GroupsQuery(bool);
 
 no_resource!(GroupsQuery);
@@ -52,13 +52,13 @@ impl Read for DescribeLogGroups {
     }
 }
 
-/// Time when the cluster began, which made its default key then.
+/// Returns the cluster's creation time, which is that of its default key.
 fn created(ctx: &RequestContext<'_>) -> u64 {
     let key = ctx.state().cluster().and_then(|cluster| ctx.state().encryption_key(&cluster.default_key));
     key.map_or(0, |key| key.created.as_millis())
 }
 
-/// The group that a request names by its name or its ARN.
+/// Resolves a log group name or ARN.
 pub(super) fn group(given: Option<String>, home: &Namespace) -> Result<Subject, ApiError> {
     let mut constraints = Constraints::default();
     let given = constraints.required("logGroupName", given, 1..=2_048);
@@ -75,7 +75,7 @@ pub(super) fn pattern(text: &str) -> Result<Pattern, ApiError> {
     Pattern::parse(text).map_err(invalid)
 }
 
-/// The name that CloudTrail gives a stream.
+/// Returns the stream name in CloudTrail's format.
 fn stream_of(home: &Namespace) -> String {
     format!("{}_CloudTrail_{}", home.account, home.region)
 }
@@ -97,10 +97,10 @@ impl Read for DescribeLogStreams {
 #[derive(Clone)]
 pub(crate) struct EventsQuery {
     has_stream: bool,
-    /// The first and the last millisecond.
+    /// Inclusive time range, in milliseconds.
     from: u64,
     until: u64,
-    /// Place of the last record that earlier pages have passed.
+    /// Position of the last record examined by earlier pages.
     after: Option<Place>,
     pattern: Pattern,
     size: usize,
@@ -167,7 +167,7 @@ struct Scan {
     stream: String,
     events: Vec<Event>,
     bytes: usize,
-    /// The place of the last record that was examined.
+    /// Position of the last record examined.
     last: Option<Place>,
 }
 
@@ -196,8 +196,8 @@ impl Scan {
     }
 }
 
-/// The trail in the order of time. A search finds the newest records first, so a window of time is halved until one
-/// search has all of it.
+/// Iterates over the audit trail chronologically. Searches return the newest records first, so each time window is
+/// halved until a single search covers it.
 struct Windows {
     from: u64,
     end: u64,
@@ -206,7 +206,7 @@ struct Windows {
 }
 
 impl Windows {
-    /// The records of the next window, the newest one first, and the last millisecond of the window.
+    /// Returns the next window's records, newest first, and the window's last millisecond.
     async fn next(&mut self, ctx: &RequestContext<'_>) -> Result<(Vec<Located>, u64), ApiError> {
         loop {
             let crowded = self.crowded.filter(|crowded| *crowded >= self.from);
@@ -216,7 +216,7 @@ impl Windows {
                 self.crowded = Some(page.records.last().map_or(until, |oldest| oldest.place.time.as_millis()));
                 continue;
             }
-            // One millisecond cannot be halved.
+            // A one-millisecond window cannot be halved, so paginate through it.
             while let Some(before) = page.next {
                 let more = find(ctx, self.from, until, Some(before)).await?;
                 page.records.extend(more.records);

@@ -1,4 +1,4 @@
-//! Operations on metric filters.
+//! CloudWatch Logs operations on metric filters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,29 +18,28 @@ use crate::pipeline::macros::{changes, no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 
-// Source of the bounds: CloudWatch Logs API reference.
+// Limits from the CloudWatch Logs API reference.
 const FILTER_NAME: std::ops::RangeInclusive<usize> = 1..=512;
 const DIMENSIONS: usize = 3;
 const PAGE: u16 = 50;
 const TESTED_TEXTS: usize = 50;
 
 use_case! {
-    /// Lists filters by name.
     DescribeMetricFilters(DescribeMetricFiltersInput => On<FiltersQuery>) -> Filters = filters_query;
-    /// Tries a pattern on texts of the caller.
+    /// Tests a pattern against sample messages supplied by the caller.
     TestMetricFilter(TestMetricFilterInput => Trial) -> Matches = trial;
 }
 
 changes! {
     type Change = Option<Command>;
 
-    /// Makes or replaces a filter. It counts the records from now on.
+    /// Creates or replaces a metric filter. It applies only to subsequent records.
     PutMetricFilter(PutMetricFilterInput => On<(Arc<str>, FilterTerms)>) -> () = new_filter, change = |request, ctx| {
         request.subject.must_be_the_log_group()?;
         let (name, terms) = request.asked.clone();
         Ok(Some(Command::PutMetricFilter(state::PutMetricFilter { home: ctx.namespace.clone(), name, terms: Some(terms) })))
     };
-    /// Deletes a filter. Its points stay.
+    /// Deletes a metric filter but keeps its data points.
     DeleteMetricFilter(DeleteMetricFilterInput => On<Arc<str>>) -> () = named_filter, change = |request, ctx| {
         request.subject.must_be_the_log_group()?;
         let (home, name) = (ctx.namespace.clone(), request.asked.clone());

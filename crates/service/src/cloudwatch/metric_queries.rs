@@ -20,22 +20,23 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Read, RequestContext};
 
-// Source of the bounds: CloudWatch API reference.
+// Limits from the CloudWatch API reference.
 const QUERIES: usize = 500;
 const DATA_POINTS: usize = 100_800;
 const STATISTICS_POINTS: u64 = 1_440;
 const METRICS_PAGE: usize = 500;
-/// Steps to encode one statistic of GetMetricStatistics, which has no pages. They limit a response to 32,768 values.
+/// Work budget charged per statistic in `GetMetricStatistics`, which is not paginated. It limits a response to 32,768
+/// values.
 const STATISTIC_STEPS: u64 = 1 << 15;
 const HOUR_SECONDS: u64 = 60 * 60;
 const DAY_SECONDS: u64 = 24 * HOUR_SECONDS;
 
 use_case! {
-    /// Reads one statistic each of several metrics.
+    /// Returns one statistic for each of several metrics.
     GetMetricData(GetMetricDataInput => DataQuery) -> Results = data_query;
-    /// Reads several statistics of one metric.
+    /// Returns several statistics for one metric.
     GetMetricStatistics(GetMetricStatisticsInput => StatisticsQuery) -> Datapoints = statistics_query;
-    /// Lists the metrics that have recent points.
+    /// Lists the metrics that have recent data points.
     ListMetrics(ListMetricsInput => ListQuery) -> Metrics = list_query;
 }
 
@@ -57,7 +58,7 @@ async fn run<T: Send + 'static>(
     offload(ctx, move |steps| query(&snapshot, steps)).await?.map_err(over_budget)
 }
 
-/// A metric in periods of some length.
+/// A metric, an optional unit and an aggregation period.
 #[derive(Clone)]
 struct Wanted {
     metric: Metric,
@@ -66,7 +67,7 @@ struct Wanted {
 }
 
 impl Wanted {
-    /// The periods of each unit that has some.
+    /// Returns the aggregated periods for each unit that has data.
     fn find<'s>(
         &self,
         (from, until): Range,
@@ -74,7 +75,7 @@ impl Wanted {
         Snapshot { all, home, now }: &'s Snapshot,
         steps: &Steps,
     ) -> Result<Vec<(&'s Series, Vec<Point>)>, OverBudget> {
-        // Older points are coarser than such a period.
+        // Older data points are stored at a coarser resolution than this period.
         let kept_days = match self.period_seconds {
             ..300 => 15,
             300..3_600 => 63,
@@ -94,7 +95,7 @@ impl Wanted {
     }
 }
 
-/// A start, and an end that is not part of it.
+/// A half-open time range.
 type Range = (Timestamp, Timestamp);
 
 fn range(start: Option<Timestamp>, end: Option<Timestamp>) -> Result<Range, ApiError> {
@@ -113,7 +114,7 @@ pub(crate) struct DataQuery {
     range: Range,
     is_ascending: bool,
     size: usize,
-    /// The query that the page begins in, and the points of it that earlier pages had.
+    /// The index of the query at which the page starts, and how many of its data points earlier pages returned.
     from: (usize, usize),
 }
 
@@ -180,7 +181,7 @@ fn query(given: MetricDataQueryInput, number: usize) -> Result<Query, ApiError> 
 }
 
 impl DataQuery {
-    /// The label that AWS gives a result: the metric's name, and the terms in which the queries differ.
+    /// Returns AWS's default label: the metric name, plus the statistic and period if they differ between queries.
     fn label_of(&self, query: &Query) -> String {
         let differ = |term: &dyn Fn(&Query) -> bool| !self.queries.iter().all(term);
         let parts = [
@@ -313,9 +314,9 @@ pub(crate) struct ListQuery {
     namespace: Option<String>,
     name: Option<String>,
     dimensions: Vec<(String, Option<String>)>,
-    /// Age of the newest point up to which a metric is listed.
+    /// A metric is listed only if its newest data point is at most this old.
     seconds: u64,
-    /// Number of the series that the page begins with.
+    /// UID of the first series on the page.
     from: Option<u64>,
 }
 
@@ -387,7 +388,7 @@ struct OfQuery {
     messages: Vec<Message>,
 }
 
-/// The note that a metric has points of several units.
+/// A warning that a metric has data points in several units.
 struct Message(String);
 
 pub(crate) struct Datapoints {

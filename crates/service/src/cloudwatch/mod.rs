@@ -1,13 +1,14 @@
-//! Monitoring: the operations of CloudWatch, SNS and CloudWatch Logs, the report of usage, and the loops behind them.
+//! CloudWatch, SNS and CloudWatch Logs operations, the usage report, and their background tasks.
 //!
 //! ```text
-//! every node   audit_metrics      its audit records -> points and calls in the state
-//! the leader   gauges             gauges, and the end of old points
-//!              alarm_evaluation   points -> states of alarms, with their messages
-//!              delivery           messages -> receivers
+//! every node   count      audit records -> data points and call counts
+//! the leader   measure    samples gauges and expires old data points
+//!              evaluate   data points -> alarm states and notifications
+//!              deliver    notifications -> receivers
 //! ```
 //!
-//! No request waits for any of it. The crate `monitoring` has the meaning, and `state` the records.
+//! Requests never wait for these tasks. The evaluation logic is in a separate crate, and the data is in the replicated
+//! state.
 
 mod alarm_evaluation;
 mod alarms;
@@ -72,16 +73,16 @@ use crate::pipeline::egress::{Destinations, Reach};
 use crate::pipeline::replicated::Replicated;
 use crate::service::Service;
 
-/// The settings of monitoring. They must be the same on every node, or a change of the leader changes them.
+/// Monitoring settings. They must be identical on every node, or behavior changes with the leader.
 #[derive(Debug, Default)]
 pub struct MonitoringSettings {
-    /// The receivers that messages may go to.
+    /// Allowed notification receivers.
     pub notify: NotifySettings,
-    /// The prices in reports of usage.
+    /// Prices used in usage reports.
     pub prices: Prices,
-    /// True if this node puts off counting its requests in metrics and usage. They are counted when it is false again.
+    /// Defers counting this node's requests in metrics and usage. The backlog is counted once this is unset.
     pub skips_counting: bool,
-    /// Ports of this node that are not in its membership.
+    /// Ports that this node listens on besides those in its membership entry.
     pub ports: Vec<u16>,
 }
 
@@ -89,7 +90,7 @@ impl MonitoringSettings {
     /// Validates the settings without starting anything.
     ///
     /// # Errors
-    /// The setting of the mail server that cannot be used.
+    /// Names the invalid mail server setting.
     pub fn prepare(self) -> Result<Monitoring, String> {
         let Self { notify, prices, skips_counting, ports } = self;
         let destinations = notify.destinations();
@@ -114,7 +115,7 @@ impl std::fmt::Debug for Monitoring {
     }
 }
 
-/// The settings as the node uses them.
+/// The monitoring settings and resources of a running node.
 pub(crate) struct Monitor {
     receivers: Arc<Receivers>,
     prices: Prices,
@@ -123,8 +124,8 @@ pub(crate) struct Monitor {
 }
 
 impl Service {
-    /// Has the node count its requests, and look after alarms and messages whenever it leads. `sink_lag` tells how
-    /// many audit records the slowest receiver of this node's trail lacks.
+    /// Starts the monitoring tasks: request counting, and on the leader, alarm evaluation and message delivery.
+    /// `sink_lag` returns how many audit records this node's slowest audit sink is behind.
     pub fn monitor(&self, settings: Monitoring, sink_lag: impl Fn() -> u64 + Send + 'static) {
         let Monitoring { mut receivers, destinations, prices, skips_counting, ports } = settings;
         receivers.reach = self.reach(destinations, ports);
@@ -146,7 +147,7 @@ impl Service {
     }
 }
 
-/// Proposes a command of the cluster itself, and returns whether it was carried out.
+/// Proposes a command as the system principal and returns whether it succeeded.
 async fn propose(pipeline: &Pipeline<impl Replicated>, command: Command) -> bool {
     let decided_at = pipeline.replicated.local_state().applied_index;
     let id = ProposalId::new(decided_at, key_service::random());
@@ -155,7 +156,7 @@ async fn propose(pipeline: &Pipeline<impl Replicated>, command: Command) -> bool
     receipt.is_ok_and(|receipt| receipt.outcome.is_ok())
 }
 
-/// A random UUID.
+/// Generates a random UUID.
 fn new_id() -> String {
     KeyId(crate::pipeline::request_id::new_uuid()).to_string()
 }

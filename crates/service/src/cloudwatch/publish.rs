@@ -1,4 +1,4 @@
-//! Publish: a message of a caller for the receivers of a topic.
+//! SNS `Publish`: sends a caller's message to a topic's subscribers.
 
 use api::answers;
 use api::topics::{MessageAttributeInput, PublishInput};
@@ -14,13 +14,13 @@ use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Plan, RequestContext, Write};
 
-// Source of the bounds: SNS API reference, Publish.
+// Limits from the SNS API reference, Publish.
 const MESSAGE_BYTES: usize = 256 << 10;
 const SUBJECT_CHARS: usize = 100;
 const ATTRIBUTES: usize = 10;
 
 use_case! {
-    /// Stores a message until the leader has sent it.
+    /// Queues a message for delivery by the leader.
     Publish(PublishInput => On<NoticeText>) -> Published = parse;
 }
 

@@ -1,4 +1,4 @@
-//! PutMetricData: points of an account's own metrics.
+//! `PutMetricData`: publishing custom metrics.
 
 use ::cloudwatch::{NO_UNIT, decimal};
 use api::monitoring::{MetricDatumInput, PutMetricDataInput, StatisticSetInput};
@@ -11,26 +11,28 @@ use crate::pipeline::authorize::{Conditions, Object, Target};
 use crate::pipeline::macros::changes;
 use crate::pipeline::validate::Constraints;
 
-/// Points of a request.
+/// Maximum number of data points per request.
 const DATA: usize = 1_000;
-/// Bytes of a request's points in the log, and the bytes that a point and a value of one take beside their names.
+/// Size limit for a request's data points in the Raft log, followed by the overhead per point and per value, excluding
+/// names.
 const COMMAND_BYTES: usize = 768 << 10;
 const POINT_BYTES: usize = 160;
 const VALUE_BYTES: usize = 40;
-/// Days that a point may be old, and seconds that it may be ahead. Source: CloudWatch API reference, MetricDatum.
+/// How far a timestamp may be in the past (days) and in the future (seconds). Source: CloudWatch API reference,
+/// MetricDatum.
 const OLDEST_DAYS: u32 = 14;
 const AHEAD_SECONDS: u64 = 2 * 60 * 60;
 
 changes! {
     type Change = Option<Command>;
 
-    /// Adds points to metrics: all of a request, or none.
+    /// Adds data points to metrics, atomically.
     PutMetricData(PutMetricDataInput => NewPoints) -> () = parse, change = plan;
 }
 
 pub(crate) struct NewPoints {
     namespace: String,
-    /// The points, each with the time that the request gives it.
+    /// The data points, each with its timestamp from the request, if any.
     data: Vec<(Datum, Option<Timestamp>)>,
 }
 
@@ -70,7 +72,7 @@ fn bytes(Datum { metric, point, .. }: &Datum) -> usize {
     POINT_BYTES + metric.namespace.len() + metric.name.len() + dimensions + VALUE_BYTES * point.values.len()
 }
 
-/// One entry of the request; `None` if all its counts are 0.
+/// Parses one entry of the request. Returns `None` if all its counts are 0.
 fn datum(
     mut given: MetricDatumInput,
     number: usize,
@@ -103,7 +105,7 @@ fn point(given: MetricDatumInput, member: &str) -> Result<Option<Point>, ApiErro
     let values = match (given.value, filled(given.values), given.statistic_values) {
         (Some(_), Some(_), _) => return exclusive("Value", "Values"),
         (Some(_), _, Some(_)) => return exclusive("Value", "StatisticValues"),
-        // AWS takes Values beside a set.
+        // AWS accepts `Values` alongside a statistic set.
         (None, _, Some(set)) => return of_set(&set, member).map(Some),
         (None, None, None) => return Err(missing(format_args!("{member}.Value"))),
         (Some(value), None, None) => vec![value],

@@ -1,7 +1,7 @@
-//! The receivers of messages that the operator allows, and the form in which a webhook gets one.
+//! The allowlist of notification receivers, and the webhook request format.
 //!
-//! A tenant names the receiver, and the connection comes from a node. So nothing is allowed until the operator lists
-//! it, and each connection goes to an address that was checked after its name was resolved (`egress.rs`).
+//! Tenants choose the receivers, but connections originate from a node. Nothing is therefore allowed until the operator
+//! lists it, and each connection goes to an address that was checked after DNS resolution.
 
 use std::time::Duration;
 
@@ -22,24 +22,24 @@ use super::subscriptions::arn_of;
 use super::webhook_signature::Signer;
 use crate::pipeline::egress::{Destinations, LOOK_UP_TIMEOUT, Reach};
 
-/// Time for a receiver to take a message. Source: SNS developer guide.
+/// Timeout for a receiver to accept a message. Source: SNS developer guide.
 pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(15);
 // Deliveries that the settings forbid are retried, since the operator can still fix the settings.
 const ADDRESS_NOT_ALLOWED: &str = "the leader's [notify.smtp] settings are missing or do not allow the address";
 const HOST_NOT_ALLOWED: &str = "the leader's [notify] settings are missing or do not allow the host";
 
-/// The receivers that messages may go to.
+/// Allowed notification receivers.
 #[derive(Debug, Default)]
 pub struct NotifySettings {
-    /// Networks and hosts of webhooks; `None` for no webhook at all.
+    /// Networks and hosts allowed for webhooks. `None` disables webhooks.
     pub webhooks: Option<Destinations>,
-    /// True if a webhook may be on this machine.
+    /// Whether webhooks may target loopback addresses.
     pub allow_loopback: bool,
-    /// Authorities of webhooks in PEM; `None` for those of the system.
+    /// CA certificates for webhooks, in PEM format. `None` uses the system trust store.
     pub authorities: Option<String>,
-    /// Key for the signatures of webhook requests.
+    /// Key for signing webhook requests.
     pub signing_key: Option<Plaintext>,
-    /// The server that takes e-mails; `None` for no e-mail at all.
+    /// The SMTP server. `None` disables email.
     pub mail: Option<MailServer>,
 }
 
@@ -194,7 +194,7 @@ impl Receivers {
     }
 }
 
-/// A message as SNS sends it, without the members that lead to AWS's own servers.
+/// Builds the SNS JSON envelope, without the fields that point to AWS's own servers.
 fn envelope(topic: &Topic, notice: &Notice) -> String {
     let text = &notice.text;
     let mut envelope = json!({

@@ -1,6 +1,6 @@
-//! Operations on subscriptions.
+//! SNS subscription operations.
 //!
-//! A receiver is one that the operator has allowed, so a subscription needs no confirmation.
+//! Subscriptions need no confirmation, because only receivers that the operator has allowed can be subscribed.
 
 use std::sync::{Arc, OnceLock};
 
@@ -34,10 +34,9 @@ const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes may not
 use_case! {
     /// Lists the subscriptions of all topics.
     ListSubscriptions(ListSubscriptionsInput => Listing) -> Subscriptions = listing;
-    /// Lists the subscriptions of one topic, which fit into one page.
+    /// Lists the subscriptions of one topic. They always fit on one page.
     ListSubscriptionsByTopic(ListSubscriptionsByTopicInput => On<()>) -> Subscriptions
         = |input, home| one_page(input.next_token.as_deref()).and_then(|()| topic(input.topic_arn, home));
-    /// Describes a subscription.
     GetSubscriptionAttributes(GetSubscriptionAttributesInput => On<String>) -> Attributes
         = |input, home| subscription(input.subscription_arn, home);
 }
@@ -45,13 +44,12 @@ use_case! {
 changes! {
     type Change = Option<Command>;
 
-    /// Ends a subscription, if it is there.
+    /// Deletes a subscription. Succeeds if it does not exist.
     Unsubscribe(UnsubscribeInput => On<String>) -> () = |input, home| subscription(input.subscription_arn, home),
         change = |request, ctx| {
             let topic = request.subject.find_topic(ctx).filter(|topic| topic.subscription(&request.asked).is_some());
             Ok(topic.map(|topic| with_subscriptions(topic, |all| all.retain(|one| *one.id != *request.asked))))
         };
-    /// Changes an attribute of a subscription.
     SetSubscriptionAttributes(SetSubscriptionAttributesInput => On<NewAttribute>) -> () = new_attribute,
         change = |request, ctx| {
             let NewAttribute { id, name, value } = &request.asked;
@@ -66,7 +64,7 @@ changes! {
 }
 
 impl<R: Replicated> Pipeline<R> {
-    /// Subscribes a receiver, if the operator allows it. The name of a host is resolved only for a proved caller, and
+    /// Subscribes a receiver if the operator allows it. The host name is resolved only for an authenticated caller, and
     /// only a caller that may subscribe learns the result.
     pub(crate) async fn subscribe(
         &self,
@@ -87,7 +85,7 @@ impl<R: Replicated> Pipeline<R> {
     }
 }
 
-/// Adds a receiver to a topic, unless it is there with the same attributes.
+/// Adds a subscription to a topic, unless one exists with the same attributes.
 struct Subscribe<const IS_ALLOWED: bool>;
 
 struct NewSubscription {
@@ -176,7 +174,6 @@ fn with_subscriptions(topic: &Topic, change: impl FnOnce(&mut Vec<Subscription>)
     Command::PutTopic(topic.with(Some(terms)))
 }
 
-/// Sets an attribute.
 fn set(subscription: &mut Subscription, name: &str, value: &str) -> Result<(), ApiError> {
     let refusal = |why: &str| Err(invalid(format!("Invalid parameter: Attributes Reason: {why}")));
     match (name, value) {
@@ -205,7 +202,7 @@ fn check_filter_policy(subscription: &Subscription) -> Result<(), ApiError> {
     parsed.map(drop).map_err(|cause| invalid(format!("Invalid parameter: Attributes Reason: FilterPolicy: {cause}")))
 }
 
-/// The topic and the id in the ARN of a subscription.
+/// Splits a subscription ARN into its topic and ID.
 fn subscription(arn: Option<String>, home: &Namespace) -> Result<On<String>, ApiError> {
     let whole = Subject::topic_by_arn(home, "SubscriptionArn", arn)?.arn;
     let parts = whole.rsplit_once(':').filter(|(topic, _)| topic.split(':').count() == 6);
@@ -256,7 +253,7 @@ impl Read for GetSubscriptionAttributes {
     }
 }
 
-/// A page of all subscriptions, by the name of the topic that it begins with.
+/// A `ListSubscriptions` request: the name of the topic at which the page starts.
 pub(crate) struct Listing(String);
 
 no_resource!(Listing);

@@ -1,4 +1,4 @@
-//! Tags of alarms, topics and the log group.
+//! Tagging operations for alarms, topics and the log group.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +17,8 @@ use crate::pipeline::{Read, RequestContext};
 use crate::secrets::messages::TagInput;
 
 use_case! {
-    /// Lists the tags of an alarm.
     ListAlarmTags(monitoring::ListTagsForResourceInput => On<()>) -> Tags
         = |input, home| Ok(alarm(input.resource_arn, home)?.with(()));
-    /// Lists the tags of a topic.
     ListTopicTags(topics::ListTagsForResourceInput => On<()>) -> Tags
         = |input, home| Ok(topic(input.resource_arn, home)?.with(()));
     /// Lists the tags of the log group, which has none. Terraform calls this when it reads the group.
@@ -31,23 +29,19 @@ use_case! {
 changes! {
     type Change = Option<Command>;
 
-    /// Adds tags to an alarm, or gives its tags other values.
     TagAlarm(monitoring::TagResourceInput => On<()>) -> Done
         = |input, home| tag(alarm(input.resource_arn, home)?, input.tags), change = retag_alarm;
-    /// Takes tags off an alarm.
     UntagAlarm(monitoring::UntagResourceInput => On<()>) -> Done
         = |input, home| untag(alarm(input.resource_arn, home)?, input.tag_keys), change = retag_alarm;
-    /// Adds tags to a topic, or gives its tags other values.
     TagTopic(topics::TagResourceInput => On<()>) -> Done
         = |input, home| tag(topic(input.resource_arn, home)?, input.tags), change = retag_topic;
-    /// Takes tags off a topic.
     UntagTopic(topics::UntagResourceInput => On<()>) -> Done
         = |input, home| untag(topic(input.resource_arn, home)?, input.tag_keys), change = retag_topic;
 }
 
 impl Read for ListAlarmTags {
     async fn act(request: Authorized<'_, On<()>>, ctx: &RequestContext<'_>) -> Result<Tags, ApiError> {
-        // A deleted alarm has no tags, and is no error. Source: recorded from AWS.
+        // A deleted alarm returns no tags rather than an error. Source: responses recorded from AWS.
         let was_there =
             || ctx.state().monitoring().alarm_events(&ctx.namespace).any(|event| event.alarm == request.subject.name);
         tags_after(&request, ctx).or_else(|error| was_there().then(Vec::new).ok_or(error)).map(Tags)
@@ -86,7 +80,7 @@ fn untag(subject: Subject, given: Option<Vec<String>>) -> Result<On<()>, ApiErro
     constraints.finish().map(|()| On { tag_keys, ..subject.with(()) })
 }
 
-/// The tags that the subject has after a request.
+/// Returns the resource's tags with the request's changes applied.
 fn tags_after(request: &On<()>, ctx: &RequestContext<'_>) -> Result<Vec<Tag>, ApiError> {
     let none = || ApiError::new(ErrorCode::ResourceNotFound, "Resource does not exist");
     let stays = |tag: &&Tag| !request.tag_keys.contains(&tag.key) && request.tags.iter().all(|new| new.key != tag.key);
@@ -112,7 +106,7 @@ pub(crate) struct Tags(Vec<Tag>);
 
 pub(crate) struct LogGroupTags(BTreeMap<String, String>);
 
-/// An answer that is a structure without members in AWS's model.
+/// A response that is an empty structure in AWS's model.
 #[derive(Default)]
 pub(crate) struct Done;
 

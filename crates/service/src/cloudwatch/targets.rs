@@ -1,4 +1,4 @@
-//! The objects of requests: alarms, topics and the log group, as policies see them.
+//! Alarms, topics and the log group as authorization targets.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use crate::pipeline::authorize::{Conditions, Object, Target};
 
 /// Name of the only log group.
 pub(crate) const LOG_GROUP: &str = "conclave/cloudtrail";
-/// Characters of an ARN.
+/// Maximum ARN length.
 const ARN_CHARS: usize = 1_024;
 
-/// An alarm, a topic or a log group. It may not exist.
+/// A reference to an alarm, topic or log group, which need not exist.
 #[derive(Clone)]
 pub(crate) struct Subject {
     kind: Kind,
-    /// The name; empty for an ARN of another account or region, which names nothing here.
+    /// Empty for an ARN in another account or region, which never resolves.
     pub(super) name: Arc<str>,
     pub(super) arn: String,
 }
@@ -30,14 +30,14 @@ enum Kind {
     LogGroup,
 }
 
-/// A request on one subject.
+/// A request that targets one resource.
 pub(crate) struct On<T> {
     pub(super) subject: Subject,
     /// The tags that the request sets.
     pub(super) tags: Vec<Tag>,
-    /// The keys of the tags that it takes off.
+    /// The tag keys that the request removes.
     pub(super) tag_keys: Vec<Arc<str>>,
-    /// All else that it says.
+    /// The remaining request parameters.
     pub(super) asked: T,
 }
 
@@ -60,7 +60,7 @@ impl Subject {
         Self { kind: Kind::Alarm, name, arn }
     }
 
-    /// The topic that a member names, with the errors of SNS.
+    /// Parses the topic ARN in the request field `member`, with SNS's error messages.
     pub(super) fn topic_by_arn(home: &Namespace, member: &str, arn: Option<String>) -> Result<Self, ApiError> {
         let refusal = |why: &str| Err(invalid(format!("Invalid parameter: {member} Reason: {why}")));
         let Some(arn) = arn else { return refusal("no value for required parameter") };
@@ -74,7 +74,6 @@ impl Subject {
         }
     }
 
-    /// A request on this subject.
     pub(super) const fn with<T>(self, asked: T) -> On<T> {
         On { subject: self, tags: Vec::new(), tag_keys: Vec::new(), asked }
     }
@@ -87,18 +86,18 @@ impl Subject {
         ctx.state().monitoring().topic(&ctx.namespace, &self.name)
     }
 
-    /// The topic, which must be there.
+    /// Returns the topic, or fails with `NotFound`.
     pub(super) fn existing_topic<'v>(&self, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<Topic>, ApiError> {
         self.find_topic(ctx).ok_or_else(|| ApiError::new(ErrorCode::NotFound, "Topic does not exist"))
     }
 
-    /// Refuses every log group but the one that there is.
+    /// Fails with `ResourceNotFound` unless this is the only log group.
     pub(super) fn must_be_the_log_group(&self) -> Result<(), ApiError> {
         let none = || ApiError::new(ErrorCode::ResourceNotFound, "The specified log group does not exist.");
         (*self.name == *LOG_GROUP).then_some(()).ok_or_else(none)
     }
 
-    /// The tags; `None` if the subject does not exist.
+    /// Returns the resource's tags, or `None` if it does not exist.
     pub(super) fn tags<'v>(&self, ctx: &'v RequestContext<'_>) -> Option<&'v [Tag]> {
         match self.kind {
             Kind::Alarm => self.find_alarm(ctx).map(|alarm| alarm.tags.as_slice()),
@@ -120,7 +119,7 @@ impl Target for Subject {
             return Object::Topic { arn: &self.arn, topic };
         }
         let arn = match self.kind {
-            // Policies of AWS name a log group together with its streams.
+            // AWS policies name a log group together with its streams.
             Kind::LogGroup => format!("{}:*", self.arn).into(),
             Kind::Alarm | Kind::Topic => self.arn.as_str().into(),
         };

@@ -1,7 +1,7 @@
-//! Topic policies: validation, the default policy, and their effect on the state changes of alarms.
+//! Topic policies: validation, the default policy, and their effect on alarm state changes.
 //!
-//! A topic with the default policy stores none. Its account's alarms may publish to it, and identity policies decide
-//! everything else.
+//! The default policy is not stored. Under it, the account's alarms may publish to the topic, and identity policies
+//! decide everything else.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::pipeline::authorize::authorize_alarm;
 
 /// Source: the quotas of Amazon SNS.
 const POLICY_BYTES: usize = 30 << 10;
-/// Steps for topic policies after which SetAlarmState leaves the remaining composite alarms to the leader.
+/// Work budget for topic policies, after which `SetAlarmState` leaves the remaining composite alarms to the leader.
 const PLAN_STEPS: u64 = 1 << 22;
 
 /// A policy that the cluster can enforce.
@@ -100,7 +100,7 @@ pub(super) fn state_edit(all: &Monitoring, alarm: &Alarm, next: NewState, now: T
     next.edit(alarm, new_id(), now, decisions)
 }
 
-/// Returns the edits for the first of `changes`, and for as many of the others as fit into the budget of a plan.
+/// Returns the edit for the first of `changes`, and for as many of the rest as the planning budget allows.
 pub(super) fn state_edits(
     changes: impl Iterator<Item = (Arc<Alarm>, NewState)>,
     ctx: &RequestContext<'_>,

@@ -1,4 +1,4 @@
-//! Operations on topics.
+//! SNS topic operations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,23 +20,22 @@ use crate::pipeline::{Plan, Read, RequestContext, Write};
 const DISPLAY_NAME: &str = "DisplayName";
 const DISPLAY_NAME_CHARS: usize = 100;
 const POLICY: &str = "Policy";
-/// The protocols whose names start the attributes for delivery status logging.
+/// Protocol prefixes of the delivery status logging attributes.
 const FEEDBACK_PROTOCOLS: [&str; 5] = ["Application", "Firehose", "HTTP", "Lambda", "SQS"];
 
 use_case! {
-    /// Makes a topic, unless it is there with the same terms.
+    /// Creates a topic, unless one exists with the same attributes and tags.
     CreateTopic(CreateTopicInput => On<Settings>) -> NamedTopic = new_topic;
-    /// Lists all topics of a region, which fit into one page.
+    /// Lists the topics in a region. They always fit on one page.
     ListTopics(ListTopicsInput => AllTopics) -> Topics
         = |input, _| one_page(input.next_token.as_deref()).map(|()| AllTopics);
-    /// Describes a topic.
     GetTopicAttributes(GetTopicAttributesInput => On<()>) -> Attributes = |input, home| topic(input.topic_arn, home);
 }
 
 changes! {
     type Change = Option<Command>;
 
-    /// Deletes a topic with its subscriptions, if it is there.
+    /// Deletes a topic and its subscriptions. Succeeds if it does not exist.
     DeleteTopic(DeleteTopicInput => On<()>) -> () = |input, home| topic(input.topic_arn, home),
         change = |request, ctx| Ok(request.subject.find_topic(ctx).map(|topic| Command::PutTopic(topic.with(None))));
     /// Changes the display name or the policy of a topic.
@@ -59,7 +58,7 @@ pub(super) fn topic(arn: Option<String>, home: &Namespace) -> Result<On<()>, Api
     Ok(Subject::topic_by_arn(home, "TopicArn", arn)?.with(()))
 }
 
-/// Refuses a token for a listing that never gives one.
+/// Rejects a `NextToken` for a listing that never issues one.
 pub(super) fn one_page(token: Option<&str>) -> Result<(), ApiError> {
     if token.is_none_or(str::is_empty) { Ok(()) } else { Err(invalid("Invalid parameter: NextToken")) }
 }

@@ -1,5 +1,6 @@
-//! The report of a month's usage. Callers see their own account, and those of the first account may be allowed to see
-//! all accounts.
+//! Monthly usage and cost reports.
+//!
+//! Callers see their own account. Callers in the first account can be granted access to all accounts.
 
 use std::sync::OnceLock;
 
@@ -16,7 +17,6 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {
-    /// Reports the usage of a month and its cost.
     GetUsageReport(GetUsageReportInput => UsageQuery) -> UsageReport = parse, action = DescribeUsage;
 }
 
@@ -72,7 +72,7 @@ impl Read for GetUsageReport {
         let prices =
             ctx.extension::<OnceLock<Monitor>>().get().map(|monitor| monitor.prices.clone()).unwrap_or_default();
         let only = (!sees_all_accounts(&query, ctx)?).then_some(account);
-        // The report looks at every secret.
+        // Offloaded because the report scans every secret.
         let made = super::workers::offload(ctx, move |_| {
             let report = report(&state, only, month, &by, &prices, now);
             let lines = report.lines.into_iter().map(Listed).collect();
@@ -86,7 +86,7 @@ impl Read for GetUsageReport {
 pub(crate) struct UsageReport {
     month: Month,
     by: GroupBy,
-    /// True while the month goes on.
+    /// True if the month is not over yet.
     is_estimated: bool,
     currency: String,
     lines: Vec<Listed>,

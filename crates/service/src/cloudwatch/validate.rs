@@ -1,4 +1,4 @@
-//! Members and errors that several operations of monitoring have.
+//! Input validation, errors and pagination shared by the monitoring operations.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -15,13 +15,13 @@ use types::{ApiError, ErrorCode, Tag};
 use crate::pipeline::validate::{Constraints, tags};
 use crate::secrets::messages::TagInput;
 
-/// Characters of a name: of an alarm, a namespace, a metric or a dimension.
+/// Allowed length of an alarm, namespace, metric or dimension name.
 pub(super) const NAME: std::ops::RangeInclusive<usize> = 1..=255;
-/// Dimensions of a metric.
+/// Maximum number of dimensions per metric.
 pub(super) const DIMENSIONS: usize = 30;
-/// Bytes of names and rules after which a page ends early, since a response is encoded without yielding.
+/// Size of names and rules after which a page ends early, because a response is encoded without yielding.
 const PAGE_BYTES: usize = 1 << 20;
-/// Start of the text in a token, by which other texts are told from one.
+/// Prefix that distinguishes a pagination token from arbitrary text.
 const TOKEN_MARK: &str = "from ";
 
 pub(super) fn invalid(message: impl Into<Cow<'static, str>>) -> ApiError {
@@ -48,7 +48,8 @@ pub(super) fn bad_token() -> ApiError {
     ApiError::new(ErrorCode::InvalidNextToken, "The next token is not valid for this request.")
 }
 
-/// Takes the name of a metric. `path` is empty, or that of the structure with a dot.
+/// Validates a metric's namespace, name and dimensions. `path` is empty, or the enclosing structure's path with a
+/// trailing dot.
 pub(super) fn metric(
     constraints: &mut Constraints,
     path: &str,
@@ -68,7 +69,7 @@ pub(super) fn metric(
     Metric { namespace, name, dimensions: dimensions.into_iter().flatten().enumerate().map(dimension).collect() }
 }
 
-/// Refuses a namespace that only the cluster writes to, so that no caller forges what alarms look at.
+/// Rejects namespaces reserved for the cluster, so that callers cannot forge the metrics that alarms watch.
 pub(super) fn must_be_own(namespace: &str) -> Result<(), ApiError> {
     match RESERVED_NAMESPACES.iter().find(|start| namespace.starts_with(**start)) {
         Some(start) => Err(invalid(format!("The value {start} for parameter Namespace is invalid."))),
@@ -85,7 +86,7 @@ pub(super) fn percentile(text: &str) -> Result<Statistic, ApiError> {
     parsed.ok_or_else(|| invalid("An extended statistic is a percentile from p0 to p100."))
 }
 
-/// The tags of a request, with the rules of those of secrets.
+/// Validates a request's tags, using the same rules as for secrets.
 pub(super) fn tags(given: Option<Vec<TagInput>>) -> Result<Vec<Tag>, ApiError> {
     let mut constraints = Constraints::default();
     let taken = tags::take(&mut constraints, given);
@@ -94,13 +95,13 @@ pub(super) fn tags(given: Option<Vec<TagInput>>) -> Result<Vec<Tag>, ApiError> {
     Ok(taken)
 }
 
-/// The size of a page: `most` unless the request names less.
+/// Validates the requested page size. `most` is both the maximum and the default.
 pub(super) fn page_size(constraints: &mut Constraints, path: &str, given: Option<i64>, most: u16) -> usize {
     let given = constraints.number(path, given, 1..=most.into());
     given.and_then(|given| usize::try_from(given).ok()).unwrap_or(most.into())
 }
 
-/// The first entries of a listing, and the token of the first one that is left.
+/// Returns the first `size` entries, and the token of the next entry if there is one.
 pub(super) fn page<T>(
     entries: impl Iterator<Item = T>,
     size: usize,
@@ -127,18 +128,18 @@ pub(super) fn metric_bytes(metric: &Metric) -> usize {
     metric.namespace.len() + metric.name.len() + dimensions
 }
 
-/// The token of a page that begins at a name. It needs no seal: the caller may list all names.
+/// Returns the token for a page that starts at `name`. It needs no encryption, because the caller may list all names.
 pub(super) fn token(name: &str) -> String {
     URL_SAFE_NO_PAD.encode(format!("{TOKEN_MARK}{name}"))
 }
 
-/// The name in a token.
+/// Decodes a pagination token into a name.
 pub(super) fn opened(token: &str) -> Result<String, ApiError> {
     let text = URL_SAFE_NO_PAD.decode(token).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     text.and_then(|text| text.strip_prefix(TOKEN_MARK).map(str::to_owned)).ok_or_else(bad_token)
 }
 
-/// The dimensions of a metric in an answer.
+/// Serializes a metric's dimensions for a response.
 pub(super) fn told_dimensions(metric: &Metric) -> impl Told {
     Entries(&metric.dimensions, |dimension, to| to(Value::Object(&ToldDimension(dimension))))
 }

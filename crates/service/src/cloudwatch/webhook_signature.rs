@@ -1,11 +1,11 @@
-//! Signatures of webhook requests.
+//! HMAC signatures for webhook requests.
 //!
-//! `x-conclave-signature-v2` covers topic, message ID, time and body. `x-conclave-signature` covers only
-//! the body, which a tenant chooses freely with raw delivery. That has two consequences:
+//! `x-conclave-signature-v2` covers the topic, message ID, time and body. `x-conclave-signature` covers only the body,
+//! which a tenant chooses freely with raw delivery. This has two consequences:
 //!
-//! * The first signature uses a derived key. Otherwise a tenant could obtain it for any topic by publishing the signed
+//! * The v2 signature uses a derived key. Otherwise a tenant could obtain it for any topic by publishing the signed
 //!   text as a raw message.
-//! * A raw body that claims to come from another topic or account does not get the second one.
+//! * A raw body that claims to come from another topic or account gets no body signature.
 
 use std::fmt::{self, Write as _};
 

@@ -21,7 +21,7 @@ impl Workers {
         Self(FairPool::new(PoolLimits { capacity: THREADS, share_percent: 50, waiters: WAITING_REQUESTS }))
     }
 
-    /// Creates workers for a loop of the leader, which limits the number of its own jobs.
+    /// Creates workers for a leader loop. The queue is unbounded because the loop limits its own jobs.
     pub(super) fn for_leader() -> Self {
         Self(FairPool::new(PoolLimits { capacity: THREADS, share_percent: 50, waiters: usize::MAX }))
     }
@@ -48,7 +48,7 @@ impl Workers {
 /// Runs part of a request on a worker thread, with the request's step budget.
 ///
 /// # Errors
-/// Those of [`Workers::run`], and ServiceUnavailable after the request's deadline.
+/// Any error from [`Workers::run`], or `ServiceUnavailable` after the request's deadline.
 pub(super) async fn offload<T: Send + 'static>(
     ctx: &RequestContext<'_>,
     job: impl FnOnce(&Steps) -> T + Send + 'static,

@@ -1,4 +1,4 @@
-//! The principals that may use a secret, and the actions that the caller may not take on one.
+//! Access analysis for the console: which principals can use a secret, and which actions the caller is denied on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,22 +23,22 @@ use crate::secrets::targets::CurrentValue;
 use crate::secrets::validate::malformed;
 
 const OWN_ACTIONS: usize = 50;
-/// Steps of explaining one decision.
+/// Cost of explaining one decision.
 const STEPS_PER_PRINCIPAL: u64 = 1 << 14;
 const THEIR_ACCOUNT: &str = "its own account allows it too";
 
 use_case! {
-    /// Lists the principals that may take an action on a secret, as it is or with another policy.
+    /// Lists the principals that may perform an action on a secret, under its current policy or a draft.
     ListAllowedPrincipals(ListAllowedPrincipalsInput => Question) -> Principals = question,
         action = SimulatePrincipalPolicy;
-    /// Tells the denials that the caller would get.
+    /// Returns the denial messages that the caller would get for the given actions.
     ExplainOwnAccess(ExplainOwnAccessInput => ForEverybody<(OfSecret, Vec<Action>)>) -> Denials = own_question;
 }
 
 pub(crate) struct Question {
     of: OfSecret,
     action: Action,
-    /// The text of a policy that counts in the place of the secret's; empty for none.
+    /// A policy to evaluate instead of the secret's own. An empty string means no policy.
     draft: Option<String>,
 }
 
@@ -64,7 +64,7 @@ fn question(input: ListAllowedPrincipalsInput, home: &Namespace) -> Result<Quest
 
 impl Read for ListAllowedPrincipals {
     async fn act(question: Authorized<'_, Question>, ctx: &RequestContext<'_>) -> Result<Principals, ApiError> {
-        // The answer quotes the secret's policy.
+        // The response quotes the secret's policy.
         also_allowed(ctx, Action::GetResourcePolicy, &question.of)?;
         let (state, account, secret) = (ctx.state(), ctx.namespace.account, ctx.secret(&question.of.secret)?);
         let stored = || state.shown_resource_policy(secret).map(|text| text.to_string());
@@ -109,8 +109,8 @@ impl Read for ListAllowedPrincipals {
     }
 }
 
-/// The principals of AWS's kind that a policy names: as it spells them, with their accounts and ARNs. `*` stands for an
-/// account that nobody has.
+/// Returns the `AWS` principals in a policy, each as written, with its account and ARN. `*` is represented by an
+/// account ID that does not exist.
 fn strangers(text: &str) -> BTreeSet<(String, AccountId, String)> {
     fn each(value: &Value) -> &[Value] {
         value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)

@@ -1,6 +1,7 @@
-//! The use cases behind the console: signing in, passwords, and the questions that people ask about secrets.
+//! Use cases for the web console: sign-in, passwords, and queries about secrets.
 //!
-//! The crate `console` has the pages. Its requests pass the same door as all others, with a cookie as their credential.
+//! The pages are in the `console` crate. Console requests go through the same request pipeline as all others, with a
+//! cookie as the credential.
 
 mod access;
 mod node_load;
@@ -21,7 +22,8 @@ pub use sign_in::{ConsolePlace, SessionTimes, SignIn, Visitor};
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Object, Target};
 
-/// A request that every proved caller may make: it tells or gives nothing that the caller does not have.
+/// A request that any authenticated caller may make, because it reveals and grants nothing that the caller does not
+/// already have.
 pub(crate) struct ForEverybody<T>(T);
 
 impl<T> Target for ForEverybody<T> {

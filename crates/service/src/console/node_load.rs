@@ -1,4 +1,4 @@
-//! The load of this node over the last day, for charts. It is in memory alone, so it begins anew with the node.
+//! This node's load over the last 24 hours, for charts. Samples are kept only in memory and are lost on restart.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -14,26 +14,26 @@ use crate::pipeline::macros::{no_resource, use_case};
 use crate::pipeline::validate::Constraints;
 use crate::service::Service;
 
-/// Samples of a day, and those of an answer.
+/// Number of samples retained (one day's worth), and maximum number in a response.
 const KEPT: usize = 24 * 60 * 6;
 const SHOWN: usize = 120;
 
-/// The load of a node in ten seconds.
+/// A node's load over a ten-second interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct LoadSample {
-    /// End of that time.
+    /// End of the interval.
     pub time: Timestamp,
-    /// Requests a second.
+    /// Requests per second.
     pub requests: f64,
-    /// Requests a second that were denied or failed.
+    /// Denied or failed requests per second.
     pub refusals: f64,
-    /// Mean time of a request.
+    /// Mean request latency.
     pub request_ms: f64,
-    /// Entries of the log a second.
+    /// Raft log entries per second.
     pub log_entries: f64,
-    /// Mean time of a sync of the disk.
+    /// Mean disk sync latency.
     pub sync_ms: f64,
-    /// The part of the file system that is used.
+    /// File system usage.
     pub disk_percent: f64,
 }
 
@@ -41,7 +41,7 @@ pub struct LoadSample {
 pub(crate) struct Load(Mutex<VecDeque<LoadSample>>);
 
 impl Service {
-    /// Notes the load of the last ten seconds.
+    /// Records the load of the last ten seconds.
     pub fn note_load(&self, sample: LoadSample) {
         let mut samples = self.pipeline.extension::<Load>().0.lock().unwrap_or_else(PoisonError::into_inner);
         if samples.len() == KEPT {
@@ -52,7 +52,7 @@ impl Service {
 }
 
 use_case! {
-    /// Tells the load of this node. Like the status, it is answered without a quorum.
+    /// Returns this node's load history. Like the cluster status, it works without a quorum.
     DescribeNodeLoad(DescribeNodeLoadInput => Span) -> NodeLoad = parse, action = DescribeCluster;
 }
 

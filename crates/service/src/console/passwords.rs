@@ -1,7 +1,7 @@
-//! Passwords of users: IAM's login profiles.
+//! User passwords (IAM login profiles).
 //!
-//! A hash takes long, and a plan must not. So a request is authorized, its password is replaced by the hash, and then it
-//! runs like any other write, which authorizes it again.
+//! Hashing is slow, and planning a write must be fast. A request is therefore authorized first, its password is
+//! replaced by the hash, and it then runs like any other write, which authorizes it again.
 
 use std::sync::Arc;
 
@@ -24,25 +24,27 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::replicated::Replicated;
 use crate::pipeline::{Pipeline, Plan, Read, RequestContext, Write};
 
-/// Hashes that a node computes at once, with 64 MiB each, and those that may wait. A hash is short, so one client may
-/// use both slots: waiters are served round-robin, and the busiest client loses its place in a full queue.
+/// Limits on concurrent and queued password hashes. Each hash uses 64 MiB.
+///
+/// A hash finishes quickly, so one client may use both slots. Waiters are served round-robin, and the busiest client is
+/// evicted from a full queue.
 const HASHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 100, waiters: 32 };
 const WRONG_OLD: &str = "The old password was incorrect, or too many wrong ones were tried.";
 
 type Asked = IdentityRequest<PasswordAsked>;
 
 use_case! {
-    /// Gives a user a first password.
+    /// Sets a user's first password.
     CreateLoginProfile(CreateLoginProfileInput => Asked) -> Described
         = |input, _| asked(input.user_name, Some(input.password.unwrap_or_else(unfit)), input.password_reset_required);
-    /// Tells whether a user has a password.
+    /// Returns a user's login profile, if the user has a password.
     GetLoginProfile(GetLoginProfileInput => Asked) -> Described = |input, _| asked(input.user_name, None, None);
 }
 
 changes! {
     type Change = Option<Command>;
 
-    /// Gives a user another password, or demands one.
+    /// Changes a user's password, or requires the user to change it.
     UpdateLoginProfile(UpdateLoginProfileInput => Asked) -> ()
         = |input, _| asked(Some(input.user_name.unwrap_or_default()), input.password, input.password_reset_required),
         change = |request, ctx| {
@@ -51,17 +53,17 @@ changes! {
             let must_change = request.must_change.unwrap_or(known.password.must_change);
             Ok(Some(put(user, known.changed_at, Some(Password { hash, must_change }))))
         };
-    /// Takes a user's password away.
+    /// Removes a user's password.
     DeleteLoginProfile(DeleteLoginProfileInput => Asked) -> () = |input, _| asked(input.user_name, None, None),
         change = |request, ctx| existing(request, ctx).map(|(user, known)| Some(put(user, known.changed_at, None)));
 }
 
-/// The stand-in for the hash of a password that is too short or too long.
+/// Returns the placeholder that stands in for the hash of a password of invalid length.
 fn unfit() -> Plaintext {
     Plaintext::new(Vec::new())
 }
 
-/// Refuses a password that is too short or too long.
+/// Rejects a password that is too short or too long.
 pub(super) fn must_fit(typed: &Plaintext) -> Result<(), ApiError> {
     let chars = str::from_utf8(typed.expose_secret()).map_or(0, |text| text.chars().count());
     if limits::LOGIN_PASSWORD_CHARS.contains(&chars) { Ok(()) } else { Err(violation()) }
@@ -139,7 +141,7 @@ pub(crate) struct Hashing(FairPool<Client>);
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Client {
     Account(AccountId),
-    /// A client that is signing in. The account that it names proves nothing.
+    /// A client that is signing in. The account that it names is unverified.
     Unauthenticated(Option<Source>),
 }
 
@@ -169,7 +171,7 @@ impl Hashing {
         done.map_err(|_| ErrorCode::InternalService.into())
     }
 
-    /// The hash of a new password; empty if the password breaks the rules.
+    /// Hashes a new password. Returns an empty value if the password violates the password policy.
     async fn hash(&self, client: Client, typed: Plaintext) -> Result<Plaintext, ApiError> {
         if must_fit(&typed).is_err() {
             return Ok(unfit());
@@ -270,7 +272,8 @@ impl<R: Replicated> Pipeline<R> {
         Ok(Answer { output: (), applied_index, age: None })
     }
 
-    /// Checks a password, and has all nodes count a wrong one. While the user has to wait, none is right.
+    /// Verifies a password, and replicates the result so that failures are counted cluster-wide. Returns false while
+    /// the user is locked out.
     pub(super) async fn is_password(
         &self,
         ctx: &RequestContext<'_>,
@@ -289,7 +292,7 @@ impl<R: Replicated> Pipeline<R> {
         Ok(is_right && outcome.is_ok())
     }
 
-    /// Gives a user the password that the user has chosen, and returns the log index of the change.
+    /// Stores a password chosen by the user, and returns the log index of the change.
     pub(super) async fn set_password(
         &self,
         ctx: &RequestContext<'_>,

@@ -1,7 +1,8 @@
-//! SearchSecrets: one look at each secret of a region gives a page in any order, and the number of all matches.
+//! SearchSecrets: a single scan of a region's secrets yields one page in any sort order, and the total number of
+//! matches.
 //!
-//! There is no index of words to keep up to date on every node, and a word is found in the middle of a name too. The
-//! look is on a thread of its own. The plain list by name needs none.
+//! Scanning avoids maintaining a word index on every node, and also matches substrings of names. The scan runs on a
+//! blocking thread. An unfiltered listing by name needs no scan.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
@@ -27,11 +28,11 @@ const STATES: [&str; 5] = ["rotating", "late", "failed", "not-rotating", "delete
 const ORDERS: [(&str, Order); 4] =
     [("name", Order::Name), ("created", Order::Created), ("changed", Order::Changed), ("read", Order::Read)];
 
-/// Concurrent scans of a region. Each keeps a CPU busy, and one account runs one at a time.
+/// Limits on concurrent scans. Each keeps a CPU busy, and an account may run only one at a time.
 const SCANS: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 256 };
-/// Steps for visiting a secret, without matching words.
+/// Cost of visiting a secret, excluding word matching.
 const STEPS_PER_SECRET: u64 = 256;
-/// Steps for comparing a tag with the wanted one.
+/// Cost of comparing one tag with the tag filter.
 const STEPS_PER_TAG: u64 = 16;
 
 /// The slots for scans, shared by account.
@@ -44,7 +45,7 @@ impl Default for Searches {
 }
 
 use_case! {
-    /// Finds and counts secrets.
+    /// Searches and counts secrets.
     SearchSecrets(SearchSecretsInput => Search) -> Found = parse, action = ListSecrets;
 }
 
@@ -71,7 +72,7 @@ enum Order {
     Read,
 }
 
-/// The place of a secret in an order: a number that falls with its date, and its name.
+/// A secret's sort key: a rank that is lower for newer dates, then the name.
 type Place = (u64, SecretName);
 
 fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
@@ -122,7 +123,7 @@ impl Read for SearchSecrets {
 }
 
 impl Search {
-    /// Returns whether all secrets are wanted, by name.
+    /// Returns whether this is an unfiltered listing sorted by name.
     fn is_plain(&self) -> bool {
         let Self { words, prefix, tag, key, state, unread_days, order, .. } = self;
         words.is_empty()
@@ -145,7 +146,7 @@ impl Search {
             (first, total) =
                 (next.take(self.size + 1).map(|secret| ((0, &secret.name), secret)).collect(), index.by_name.len());
         } else {
-            // In the order of creation, the secrets follow each other in the state.
+            // Scan in creation order, in which secrets are adjacent in the state.
             for secret in index.by_creation.iter().filter_map(|uid| state.secret(*uid)) {
                 steps.take(STEPS_PER_SECRET);
                 let is_wanted = self.wants(secret, state, now, steps);
@@ -194,7 +195,7 @@ impl Search {
                 || secret.description.as_ref().is_some_and(|text| has(text, word))
                 || tags().any(|tag| has(&tag.key, word) || has(&tag.value, word))
         };
-        // A key may have an equals sign too.
+        // A tag key may itself contain an equals sign.
         let has_tag = |wanted: &String| {
             tags().any(|tag| {
                 steps.take(STEPS_PER_TAG);
@@ -208,7 +209,7 @@ impl Search {
             ("rotating", found) => found != "not-rotating",
             (_, found) => found == wanted,
         };
-        // The day of a read is known, not its time.
+        // Only the day of the last access is recorded, not the time.
         let is_unread =
             |days: u32| secret.last_accessed.map_or(secret.created, |day| day.plus_days(1)).plus_days(days) <= now;
         secret.name.as_str().starts_with(&self.prefix)
@@ -220,7 +221,7 @@ impl Search {
     }
 }
 
-/// Returns whether a text has a word, in any case of ASCII letters. Each comparison of two bytes is a step.
+/// Returns whether `text` contains `word`, ignoring ASCII case. Each byte comparison costs one step.
 fn has(text: &str, word: &str, steps: &Steps) -> bool {
     let mut comparisons = 1;
     let is_found = text.as_bytes().windows(word.len()).any(|part| {
@@ -241,7 +242,8 @@ fn rotation_state(secret: &Secret, state: &State, now: Timestamp) -> &'static st
     if rotation.next_rotation_date.is_some_and(|due| due < now) { "late" } else { "rotating" }
 }
 
-/// The first prefixes that end at the next slash behind `prefix`. Each folder is one step, whatever is in it.
+/// Returns the first few folders under `prefix`, that is, the distinct name prefixes up to the next slash. Each folder
+/// takes one lookup, regardless of its size.
 fn folders(index: &NamespaceIndex, prefix: &str) -> Vec<String> {
     let (mut found, mut steps) = (Vec::new(), 0);
     let Some((mut from, until)) = name_bounds(Some(prefix)) else { return found };

@@ -1,4 +1,4 @@
-//! The past of a secret, and the future of a schedule.
+//! A secret's version and rotation history, and previews of rotation schedules.
 
 use std::sync::Arc;
 
@@ -20,10 +20,10 @@ use crate::secrets::targets::on_their_secret;
 const WINDOWS: usize = 5;
 
 use_case! {
-    /// Lists the versions of a secret with their authors, and its last rotations.
+    /// Lists a secret's versions with their authors, and its recent rotations.
     DescribeSecretHistory(DescribeSecretHistoryInput => OfSecret) -> History
         = |input, home| Ok(OfSecret { secret: secret_target(input.secret_id, home)? }), action = ListSecretVersionIds;
-    /// Lists the next windows of a schedule.
+    /// Lists the upcoming windows of a rotation schedule.
     PreviewSchedule(PreviewScheduleInput => ForEverybody<Schedule>) -> Windows = schedule;
 }
 

@@ -1,4 +1,4 @@
-//! Signing in to the console, and out of it. Each way in ends with a cookie that every node takes.
+//! Console sign-in and sign-out. Every sign-in method yields a cookie that all nodes accept.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -23,9 +23,9 @@ use crate::service::Service;
 use crate::sts::mfa;
 use crate::sts::validate::MfaCode;
 
-/// Time for which a link is good.
+/// Lifetime of a sign-in link.
 const LINK_TIME: Duration = Duration::from_secs(60);
-/// Age of a cookie from which on a click gets a new one.
+/// Age after which a cookie is renewed on the next request.
 const RENEWAL: Duration = Duration::from_secs(5 * 60);
 const WRONG: &str = "The account, the user or the password is wrong. After five wrong passwords a user has to wait.";
 const WRONG_KEY: &str = "The access key or its secret is wrong.";
@@ -35,11 +35,11 @@ const NEEDS_NEW: &str = "You have to choose a new password.";
 const NOT_FINAL: &str = "The console works once the upgrade is final: `conclave cluster upgrade finalize`.";
 const NO_CONSOLE: &str = "This node has no console. Add the section [console] to its configuration, and restart it.";
 
-/// The console of a node, as `conclave console` tells of it.
+/// A node's console endpoint, as reported by `conclave console`.
 pub struct ConsolePlace {
     /// `https://HOST:PORT`.
     pub url: String,
-    /// Returns the certificate that the console has now, in DER; `None` without TLS.
+    /// Returns the console's current certificate in DER, or `None` without TLS.
     pub certificate: Box<dyn Fn() -> Option<Vec<u8>> + Send + Sync>,
 }
 
@@ -49,99 +49,88 @@ impl fmt::Debug for ConsolePlace {
     }
 }
 
-/// The times after which a session of the console ends.
+/// Console session timeouts.
 #[derive(Clone, Copy, Debug)]
 pub struct SessionTimes {
-    /// Time from signing in.
+    /// Maximum lifetime, measured from sign-in.
     pub whole: Duration,
-    /// Time from the last click.
+    /// Idle timeout, measured from the last request.
     pub idle: Duration,
 }
 
-/// The ways to sign in.
+/// A sign-in method and its credentials.
 #[derive(Debug)]
 pub enum SignIn {
-    /// The password of a user.
+    /// A user's password.
     Password {
-        /// Id or name of the account; empty for the first one.
+        /// Account ID or name. Empty for the initial account.
         account: String,
-        /// Name of the user.
         user: String,
-        /// The password.
         password: Plaintext,
-        /// The code of one of the user's MFA devices; may be empty.
+        /// A code from one of the user's MFA devices. May be empty.
         code: Plaintext,
-        /// The next password, of a user who has to choose one; may be empty.
+        /// The new password, if the user must change it. May be empty.
         new_password: Plaintext,
     },
-    /// An access key, or the credentials of a session of STS.
+    /// An access key, or STS session credentials.
     AccessKey {
-        /// The id.
         id: String,
-        /// The secret.
         secret: Plaintext,
-        /// The token of a session; may be empty.
+        /// The session token. May be empty.
         token: Plaintext,
-        /// The code of an MFA device; may be empty.
+        /// An MFA code. May be empty.
         code: Plaintext,
     },
-    /// The credentials of a role that the caller's session has assumed. The new session keeps the user and the end of
-    /// that session.
-    Role {
-        /// The id.
-        id: String,
-        /// The secret.
-        secret: Plaintext,
-        /// The token.
-        token: Plaintext,
-    },
-    /// The token of a link.
+    /// Credentials of a role that the caller's session has assumed. The new session inherits that session's user and
+    /// expiry.
+    Role { id: String, secret: Plaintext, token: Plaintext },
+    /// The token from a sign-in link.
     Link(Plaintext),
 }
 
-/// The person behind a cookie, for the frame of a page.
+/// The signed-in user, as shown in the page layout.
 #[derive(Debug)]
 pub struct Visitor {
-    /// The principal.
     pub principal: Principal,
-    /// The account.
     pub account: AccountId,
-    /// Name of the account; absent for the first one.
+    /// `None` for the initial account.
     pub account_name: Option<Arc<str>>,
-    /// End of the session.
+    /// When the session expires.
     pub ends: Timestamp,
     /// Log index of this node's state.
     pub applied_index: u64,
-    /// A cookie that lasts longer, if it is time for one.
+    /// A cookie with a later idle expiry, if renewal is due.
     pub renewed: Option<Plaintext>,
 }
 
 impl Service {
-    /// Has `conclave console` lead to this node's console.
+    /// Registers this node's console endpoint, so that `conclave console` can link to it.
     pub fn show_console(&self, place: ConsolePlace) {
         self.pipeline.extension::<OnceLock<ConsolePlace>>().get_or_init(|| place);
     }
 
-    /// Begins a session, and returns its cookie. The credential of `caller` counts only for [`SignIn::Role`].
+    /// Starts a console session and returns its cookie. The credential in `caller` is used only for [`SignIn::Role`].
     ///
     /// # Errors
-    /// UnrecognizedClient for a wrong proof; MissingParameter or PasswordPolicyViolation if the person has more to type.
+    /// UnrecognizedClient for invalid credentials; MissingParameter or PasswordPolicyViolation if the user must enter
+    /// an MFA code or a new password.
     pub async fn sign_in(&self, caller: Caller, way: SignIn, times: SessionTimes) -> Result<Plaintext, ApiError> {
         Box::pin(self.pipeline.sign_in(caller, way, times)).await
     }
 
-    /// Ends the session of a cookie on all nodes.
+    /// Revokes the caller's console session on all nodes.
     ///
     /// # Errors
-    /// The errors of authentication; ServiceUnavailable.
+    /// Authentication errors; ServiceUnavailable.
     pub async fn sign_out(&self, caller: &Caller) -> Result<(), ApiError> {
         Box::pin(self.pipeline.sign_out(caller)).await
     }
 
-    /// The person behind a cookie. It needs no quorum and gives no permission: each operation proves the cookie again.
+    /// Identifies the user behind a cookie. Needs no quorum and grants no permissions: every operation authenticates
+    /// the cookie again.
     ///
     /// # Errors
-    /// The errors of authentication.
+    /// Authentication errors.
     pub async fn visitor(&self, caller: &Caller, times: SessionTimes) -> Result<Visitor, ApiError> {
         let pipeline = &self.pipeline;
         Box::pin(pipeline.prove(None, caller)).await?;
@@ -234,7 +223,7 @@ impl<R: Replicated> Pipeline<R> {
         Ok(cookie)
     }
 
-    /// The current state, with a sign-out list that new tickets can name.
+    /// Returns the current state, after creating the sign-out list that new tickets refer to if it does not exist yet.
     async fn state_for_sign_in(&self, caller: &Caller) -> Result<Arc<Published>, ApiError> {
         let unavailable = |_| ApiError::from(ErrorCode::ServiceUnavailable);
         let published = self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)?;
@@ -248,7 +237,7 @@ impl<R: Replicated> Pipeline<R> {
         self.replicated.read_barrier(deadline(caller)).await.map_err(unavailable)
     }
 
-    /// The cluster's own view in the first account.
+    /// Returns a request context for the system principal in the initial account.
     fn own_view_at_home<'a>(
         &'a self,
         caller: &'a Caller,
@@ -273,7 +262,7 @@ impl<R: Replicated> Pipeline<R> {
         Ok(())
     }
 
-    /// Proves the access key of the caller, and the code of an MFA device if one was typed.
+    /// Authenticates the caller's access key, and the MFA code if one was entered.
     async fn by_key(
         &self,
         own: &RequestContext<'_>,
@@ -285,7 +274,7 @@ impl<R: Replicated> Pipeline<R> {
             |error: ApiError| if error.code == ErrorCode::ServiceUnavailable { error } else { unproved(WRONG_KEY) };
         let ctx = self.current_view(own.caller, published, record).map_err(wrong)?;
         self.throttle.charge(&ctx.principal, own.caller.arrived)?;
-        // This refuses sessions that may never sign in. `admit` evaluates the policies.
+        // This rejects sessions that may never sign in. `admit` evaluates the policies.
         authorize(&ctx, Action::ConsoleLogin, &ForEverybody(()), &mut record.decision)?;
         let mut claims = Claims::continuing(&ctx.principal, ctx.session.as_deref(), ctx.now)?;
         let mut origin = Origin::of_caller(&ctx);
@@ -327,7 +316,7 @@ impl<R: Replicated> Pipeline<R> {
             .zip(UserName::parse(name).ok())
             .and_then(|(account, name)| state.user_named(account, &name));
         let known = user.and_then(|user| state.login_profile(&user.id));
-        // The user's own account learns of wrong passwords too.
+        // Failed attempts are recorded in the user's own account too.
         record.principal = user.map(|user| user.principal());
         let (true, Some(user), Some(known)) = (self.is_password(own, known, password).await?, user, known) else {
             return Err(unproved(WRONG));
@@ -337,7 +326,7 @@ impl<R: Replicated> Pipeline<R> {
         if known.password.must_change && new_password.is_empty() {
             return Err(ApiError::new(ErrorCode::PasswordPolicyViolation, NEEDS_NEW));
         }
-        // An unfit password is refused before it uses up a code.
+        // Reject an invalid new password before consuming the MFA code.
         if known.password.must_change {
             super::passwords::must_fit(&new_password)?;
         }
@@ -348,14 +337,14 @@ impl<R: Replicated> Pipeline<R> {
             claims.mfa = Some(ctx.now);
         }
         if known.password.must_change {
-            // The command holds only if the user has not changed, so no revocation lies between the two indexes.
+            // The command succeeds only if the user is unchanged, so no revocation can lie between the two indexes.
             claims.begun_on = self.set_password(own, user, known, new_password).await?;
         }
         let origin = Origin { since: claims.begun_on, parents, access_key: None };
         Ok((claims, origin))
     }
 
-    /// Uses up a code of one of the user's devices, and returns that device.
+    /// Consumes a code from one of the user's MFA devices, and returns that device.
     async fn use_code(&self, ctx: &RequestContext<'_>, typed: &Plaintext) -> Result<Parent, ApiError> {
         let digits = str::from_utf8(typed.expose_secret()).ok().filter(|digits| digits.len() == 6);
         let code = digits
@@ -368,7 +357,8 @@ impl<R: Replicated> Pipeline<R> {
             let enabled_at = device.enabled.ok_or(ErrorCode::InternalService)?.at;
             plans.push((plan, Parent::MfaDevice { serial: device.serial.clone(), enabled_at }));
         }
-        // A code that is right for one device is not counted against the others. A wrong one is counted against all.
+        // A code that is valid for one device does not count as a failure for the others. An invalid code counts
+        // against all of them.
         if let Some(right) = plans.iter().position(|(plan, _)| matches!(plan, Plan::Propose(_))) {
             plans = vec![plans.swap_remove(right)];
         }
@@ -400,7 +390,7 @@ impl<R: Replicated> Pipeline<R> {
         record.end(result).await
     }
 
-    /// Ends a session or a link; false if it had ended before.
+    /// Revokes a session or link. Returns false if it was already revoked.
     async fn end(&self, own: &RequestContext<'_>, session: &Session, until: Timestamp) -> Result<bool, ApiError> {
         let holder = match (session.console.and_then(|terms| terms.person), &session.holder) {
             (Some(person), _) => Some(person.user),
@@ -424,7 +414,7 @@ fn must_be_final(state: &State) -> Result<(), ApiError> {
     if state.level() > state::Level::FIRST { Ok(()) } else { Err(ApiError::new(ErrorCode::InvalidRequest, NOT_FINAL)) }
 }
 
-/// The open account of an id, or the only one of a name.
+/// Resolves an account ID, or an unambiguous account name, to an open account.
 fn account_of(given: &str, own: &RequestContext<'_>) -> Option<AccountId> {
     let state = own.state();
     let mut named = state.accounts_after(None).filter(|account| *account.name == *given && state.is_open(account.id));
@@ -436,7 +426,7 @@ fn account_of(given: &str, own: &RequestContext<'_>) -> Option<AccountId> {
     }
 }
 
-/// An access key that a person has typed: its secret is compared, where a request would have a signature.
+/// An access key entered in the sign-in form. There is no signature, so the secret is compared directly.
 struct TypedKey {
     id: AccessKeyId,
     secret: Plaintext,
@@ -472,7 +462,7 @@ impl SignatureCheck for TypedKey {
 }
 
 use_case! {
-    /// Makes a link that signs the caller in once.
+    /// Creates a single-use sign-in link for the caller.
     CreateConsoleLink(CreateConsoleLinkInput => ConsoleAccess) -> Link = |_, _| Ok(ConsoleAccess);
 }
 

@@ -1,4 +1,4 @@
-//! Access keys. Their secrets are drawn and sealed by the node that makes them, and shown once.
+//! IAM access keys. The node that handles the request generates and encrypts the secret, and returns it only once.
 
 use state::{AccessKey, Applied, IdentityChange, IdentityRefusal, Owner};
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
-    /// Makes an access key: of the caller, if the request names no user.
+    /// Creates an access key for the specified user, or for the caller by default.
     CreateAccessKey(CreateAccessKeyInput => IdentityRequest<NewAccessKey>) -> CreateAccessKeyOutput = create_access_key;
     /// Lists the access keys of a user, or of the caller.
     ListAccessKeys(ListAccessKeysInput => IdentityRequest<Page>) -> ListAccessKeysOutput = list_access_keys;
-    /// Shows when an access key was last used, and whose it is.
+    /// Returns an access key's owner and when it was last used.
     GetAccessKeyLastUsed(GetAccessKeyLastUsedInput => IdentityRequest<AccessKeyId>) -> GetAccessKeyLastUsedOutput
         = get_access_key_last_used;
 }
@@ -32,7 +32,7 @@ use_case! {
 changes! {
     type Change = IdentityChange;
 
-    /// Switches an access key on or off.
+    /// Activates or deactivates an access key.
     UpdateAccessKey(UpdateAccessKeyInput => IdentityRequest<AccessKeyAsked>) -> () = update_access_key,
         change = |request, ctx| {
             let id = key_of(&request.entity, &request.id, ctx)?.id.clone();
@@ -105,7 +105,7 @@ impl Read for GetAccessKeyLastUsed {
     }
 }
 
-/// The key of that id, if it is of the one that the request names.
+/// Looks up an access key, if it belongs to `entity`.
 fn key_of<'v>(entity: &Entity, id: &str, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<AccessKey>, ApiError> {
     let owner = owner(entity, ctx)?;
     let key = AccessKeyId::parse(id).and_then(|id| ctx.state().access_key(&id)).filter(|key| key.owner == owner);

@@ -1,4 +1,4 @@
-//! The numbers of an account's identities, and their quotas.
+//! `GetAccountSummary`: an account's IAM entity counts and quotas.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,6 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {
-    /// Counts what the account has, beside its quotas.
     GetAccountSummary(GetAccountSummaryInput => IdentityRequest<()>) -> GetAccountSummaryOutput = get_account_summary;
 }
 

@@ -1,7 +1,7 @@
-//! Changes of root and of administrators, which the log reports.
+//! Detects changes that affect root or administrators, so that they can be logged.
 //!
-//! An administrator is a principal that a policy allows to change the cluster, or to give rights. Conditions and
-//! resources of the policy do not count, nor does a boundary: a line too many is better than one too few.
+//! An administrator is a principal whose policies allow it to change the cluster or to grant permissions. Conditions,
+//! resources and permissions boundaries are ignored, since an extra log line is better than a missing one.
 
 use policy::{ActionPattern, Actions, Effect, Kind, Policy};
 use state::{CertificateName, Holder, IdentityChange, Owner, State};
@@ -9,7 +9,7 @@ use types::{IdentityKind, Principal, UniqueId};
 
 use crate::pipeline::authorize::Action;
 
-/// Actions that change the cluster, and those by which a caller can give rights to itself.
+/// Actions that change the cluster or allow privilege escalation.
 const POWERS: [Action; 36] = [
     Action::AddNode,
     Action::RemoveNode,
@@ -49,7 +49,8 @@ const POWERS: [Action; 36] = [
     Action::UpdateOpenIDConnectProviderKeys,
 ];
 
-/// The subject of a change of root or of administrators, on the state before the change; `None` for other changes.
+/// Describes the subject of a change that affects root or an administrator, or returns `None` for any other change.
+/// `state` is the state before the change.
 pub(crate) fn concerned(change: &IdentityChange, state: &State) -> Option<String> {
     let of = |id: &UniqueId| arn(id, state);
     let with = |id: &UniqueId, policy| Some(format!("{}, {}", of(id)?, state.policy_arn(policy)?));
@@ -127,7 +128,7 @@ fn of_owner(owner: &Owner, key: &str, state: &State) -> Option<String> {
     Some(format!("{owner}, {key}"))
 }
 
-/// All certificates count: they are few, and a URI says little of what its holder may do.
+/// Every certificate binding is logged: they are rare, and a URI says little about its holder's permissions.
 fn of_certificate(name: &CertificateName, holder: &Holder, state: &State) -> Option<String> {
     let holder = match holder {
         Holder::Root(account) => Principal::Root(*account).arn(),
@@ -136,8 +137,8 @@ fn of_certificate(name: &CertificateName, holder: &Holder, state: &State) -> Opt
     Some(format!("{holder}, {}", name.text()))
 }
 
-/// Returns whether an identity administers by its own policies or those of its groups. For a managed policy: whether it
-/// makes administrators.
+/// Returns whether an identity is an administrator through its own or its groups' policies. For a managed policy,
+/// returns whether it grants administrative access.
 fn administers(id: &UniqueId, state: &State) -> bool {
     if id.kind() == IdentityKind::Policy {
         let in_force = state.managed_policy(id).and_then(|policy| policy.default_version());
@@ -172,7 +173,7 @@ fn gives_power(policy: &Policy) -> bool {
     allowing.any(|statement| POWERS.iter().any(|power| allows(&statement.actions, power)))
 }
 
-/// Returns whether a pattern matches an action as far as its first wildcard.
+/// Returns whether a pattern matches an action up to its first wildcard.
 fn may_match(pattern: &ActionPattern, action: &str) -> bool {
     let Some(name) = name_in(pattern, action) else { return false };
     match pattern.name.find(['*', '?']) {
@@ -181,14 +182,14 @@ fn may_match(pattern: &ActionPattern, action: &str) -> bool {
     }
 }
 
-/// Returns whether the pattern certainly matches the action. Only patterns without a wildcard, or with one at the end,
-/// are decided; every other pattern counts as no match.
+/// Returns whether a pattern definitely matches an action. Only patterns with no wildcard or a trailing `*` are
+/// evaluated; all others count as no match.
 fn surely_matches(pattern: &ActionPattern, action: &str) -> bool {
     let wildcard = pattern.name.find(['*', '?']);
     wildcard.is_none_or(|at| &pattern.name[at..] == "*") && may_match(pattern, action)
 }
 
-/// The name of an action, if it is of the pattern's service.
+/// Returns an action's name without its service prefix, if the pattern covers that service.
 fn name_in<'a>(pattern: &ActionPattern, action: &'a str) -> Option<&'a str> {
     let (service, name) = action.split_once(':')?;
     pattern.service.as_ref().is_none_or(|of| of == service).then_some(name)

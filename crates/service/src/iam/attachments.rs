@@ -1,4 +1,4 @@
-//! Attachments: the managed policies of identities, and their boundaries.
+//! Managed policy attachments and permissions boundaries.
 
 use state::{IdentityChange, PolicyRef};
 use types::{ApiError, ErrorCode, IdentityKind, UniqueId};
@@ -35,7 +35,7 @@ use_case! {
     /// Lists the managed policies of a role.
     ListAttachedRolePolicies(ListAttachedRolePoliciesInput => IdentityRequest<ListedAttachments>)
         -> ListAttachedPoliciesOutput = list_attached_role_policies;
-    /// Lists the users, groups and roles that a managed policy concerns.
+    /// Lists the users, groups and roles that use a managed policy.
     ListEntitiesForPolicy(ListEntitiesForPolicyInput => IdentityRequest<ListedHolders>) -> ListEntitiesForPolicyOutput
         = list_entities_for_policy;
 }
@@ -52,26 +52,26 @@ changes! {
     /// Attaches a managed policy to a role.
     AttachRolePolicy(AttachRolePolicyInput => IdentityRequest<AttachedAsked>) -> () = attach_role_policy,
         change = attach;
-    /// Takes a managed policy from a user.
+    /// Detaches a managed policy from a user.
     DetachUserPolicy(DetachUserPolicyInput => IdentityRequest<AttachedAsked>) -> () = detach_user_policy,
         change = detach;
-    /// Takes a managed policy from a group.
+    /// Detaches a managed policy from a group.
     DetachGroupPolicy(DetachGroupPolicyInput => IdentityRequest<AttachedAsked>) -> () = detach_group_policy,
         change = detach;
-    /// Takes a managed policy from a role.
+    /// Detaches a managed policy from a role.
     DetachRolePolicy(DetachRolePolicyInput => IdentityRequest<AttachedAsked>) -> () = detach_role_policy,
         change = detach;
-    /// Bounds what a user may do.
+    /// Sets a user's permissions boundary.
     PutUserPermissionsBoundary(PutUserPermissionsBoundaryInput => IdentityRequest<AttachedAsked>) -> ()
         = put_user_permissions_boundary, change = bound;
-    /// Bounds what a role may do.
+    /// Sets a role's permissions boundary.
     PutRolePermissionsBoundary(PutRolePermissionsBoundaryInput => IdentityRequest<AttachedAsked>) -> ()
         = put_role_permissions_boundary, change = bound;
-    /// Ends the boundary of a user.
+    /// Removes a user's permissions boundary.
     DeleteUserPermissionsBoundary(DeleteUserPermissionsBoundaryInput => IdentityRequest<()>) -> ()
         = delete_user_permissions_boundary,
         change = |request, ctx| id_of(&request.entity, ctx).map(IdentityChange::DeleteBoundary);
-    /// Ends the boundary of a role.
+    /// Removes a role's permissions boundary.
     DeleteRolePermissionsBoundary(DeleteRolePermissionsBoundaryInput => IdentityRequest<()>) -> ()
         = delete_role_permissions_boundary,
         change = |request, ctx| id_of(&request.entity, ctx).map(IdentityChange::DeleteBoundary);
@@ -152,7 +152,7 @@ impl Read for ListEntitiesForPolicy {
             is_listed.then(|| (format!("{}{id}", order(id)), PolicyHolder { name, id }))
         };
         let (holders, marker) = page_from(ctx, &listing, &asked.page, |after| {
-            // Ids of groups come before those of users, and these before those of roles.
+            // Group IDs sort before user IDs, which sort before role IDs.
             let after = after.and_then(|key| UniqueId::parse(key.get(1..)?));
             let (state, account) = (ctx.state(), ctx.namespace.account);
             let ids: Box<dyn Iterator<Item = UniqueId>> = match asked.usage {
@@ -166,7 +166,7 @@ impl Read for ListEntitiesForPolicy {
     }
 }
 
-/// Groups, then users, then roles.
+/// Returns the sort rank: groups, then users, then roles.
 fn order(id: UniqueId) -> u8 {
     match id.kind() {
         IdentityKind::Group => 0,

@@ -1,8 +1,8 @@
-//! Client certificates: a URI in a certificate authenticates a user, a role, or root.
+//! Client certificate bindings: a certificate's URI authenticates a user, a role or root.
 //!
-//! Only root changes the certificates of root, and never removes the last one: without it nobody could administer the
-//! cluster. The state also knows bindings of other kinds of names, and bindings to one certificate authority. No front
-//! reports those names yet, so such a binding authenticates nobody.
+//! Only root may change root's bindings, and the last one cannot be removed, since nobody could administer the cluster
+//! without it. The state also supports bindings for other kinds of names, and bindings pinned to one CA. No frontend
+//! reports that information yet, so such bindings never match.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ const LAST_OF_ROOT: &str = "The certificate is the last one of the account's roo
 const OF_THE_ACCOUNT: &str = "The URI must have the id of the account between its slashes:";
 
 use_case! {
-    /// Lets a client certificate authenticate a user or a role; the caller, if the request names neither.
+    /// Binds a client certificate to a user or role, or to the caller by default.
     BindCertificate(BindCertificateInput => IdentityRequest<BoundCertificate>) -> BindCertificateOutput
         = bind_certificate;
     /// Lists client certificates and the principals that they authenticate.
@@ -42,7 +42,7 @@ use_case! {
 changes! {
     type Change = IdentityChange;
 
-    /// Takes the binding of a client certificate away.
+    /// Removes a client certificate binding.
     UnbindCertificate(UnbindCertificateInput => IdentityRequest<()>) -> () = unbind_certificate,
         change = |request, ctx| {
             let Entity::BoundTo(uri) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
@@ -117,14 +117,14 @@ fn holder(entity: &Entity, asked: &BoundCertificate, ctx: &RequestContext<'_>) -
     })
 }
 
-/// Returns whether the account may bind certificates with that URI. All accounts trust the same authorities, so the
-/// first one to ask could otherwise take the name of another account's workload.
+/// Returns whether the account may bind this URI. All accounts trust the same CAs, so an account could otherwise claim
+/// the URI of another account's workload.
 fn may_name(uri: &str, ctx: &RequestContext<'_>) -> bool {
     let account = ctx.namespace.account;
     ctx.state().is_first_account(account) || uri.split('/').any(|part| part == account.to_string())
 }
 
-/// A binding of the caller's account; those of others are not shown.
+/// Describes a binding, unless it belongs to another account.
 fn described(binding: &Arc<Binding>, ctx: &RequestContext<'_>) -> Option<CertificateBinding> {
     let CertificateName::Uri(uri) = &binding.name else { return None };
     account(binding, ctx)?;
@@ -135,7 +135,7 @@ fn described(binding: &Arc<Binding>, ctx: &RequestContext<'_>) -> Option<Certifi
     })
 }
 
-/// The caller's account, if the bound principal belongs to it.
+/// Returns the caller's account if the bound principal belongs to it.
 fn account(binding: &Binding, ctx: &RequestContext<'_>) -> Option<AccountId> {
     let of = ctx.state().principal_of_binding(binding)?.account();
     of.filter(|account| *account == ctx.namespace.account)

@@ -1,4 +1,4 @@
-//! Descriptions of identities in answers.
+//! Converts IAM identities and policies to their response types.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use super::messages::{
 };
 use crate::pipeline::RequestContext;
 
-/// The number of the only version of a policy that is built in.
+/// The version number of every built-in policy.
 const BUILT_IN_VERSION: u32 = 1;
 
-/// A user, as listings show it.
+/// Describes a user for a listing, without permissions boundary and tags.
 pub(super) fn listed_user(user: &User) -> UserDescription {
     UserDescription {
         path: user.path.as_str().to_owned(),
@@ -26,12 +26,10 @@ pub(super) fn listed_user(user: &User) -> UserDescription {
     }
 }
 
-/// A user, with all that is known.
 pub(super) fn user(user: &User, ctx: &RequestContext<'_>) -> UserDescription {
     UserDescription { permissions_boundary: boundary(user.boundary, ctx), tags: user.tags.clone(), ..listed_user(user) }
 }
 
-/// A group.
 pub(super) fn group(group: &Group) -> GroupDescription {
     GroupDescription {
         path: group.path.as_str().to_owned(),
@@ -42,7 +40,7 @@ pub(super) fn group(group: &Group) -> GroupDescription {
     }
 }
 
-/// A role, as listings show it.
+/// Describes a role for a listing, without permissions boundary and tags.
 pub(super) fn listed_role(role: &Role, ctx: &RequestContext<'_>) -> RoleDescription {
     RoleDescription {
         path: role.path.as_str().to_owned(),
@@ -58,7 +56,6 @@ pub(super) fn listed_role(role: &Role, ctx: &RequestContext<'_>) -> RoleDescript
     }
 }
 
-/// A role, with all that is known.
 pub(super) fn role(role: &Role, ctx: &RequestContext<'_>) -> RoleDescription {
     RoleDescription {
         permissions_boundary: boundary(role.boundary, ctx),
@@ -71,7 +68,7 @@ fn boundary(policy: Option<PolicyRef>, ctx: &RequestContext<'_>) -> Option<Strin
     Some(ctx.state().policy_arn(policy?)?.as_ref().to_owned())
 }
 
-/// A managed policy, as listings show it.
+/// Describes a managed policy for a listing, without description and tags.
 pub(super) fn listed_policy(policy: &ManagedPolicy, ctx: &RequestContext<'_>) -> PolicyDescription {
     let reference = PolicyRef::Customer(policy.id);
     PolicyDescription {
@@ -89,7 +86,6 @@ pub(super) fn listed_policy(policy: &ManagedPolicy, ctx: &RequestContext<'_>) ->
     }
 }
 
-/// A managed policy, with all that is known.
 pub(super) fn policy(policy: &ManagedPolicy, ctx: &RequestContext<'_>) -> PolicyDescription {
     PolicyDescription {
         description: policy.description.clone(),
@@ -98,7 +94,7 @@ pub(super) fn policy(policy: &ManagedPolicy, ctx: &RequestContext<'_>) -> Policy
     }
 }
 
-/// A policy that is built in. It has no date but the epoch's.
+/// Describes a built-in policy. Its dates are the Unix epoch.
 pub(super) fn built_in_policy(policy: BuiltInPolicy, ctx: &RequestContext<'_>) -> PolicyDescription {
     let reference = PolicyRef::BuiltIn(policy);
     PolicyDescription {
@@ -116,7 +112,7 @@ pub(super) fn built_in_policy(policy: BuiltInPolicy, ctx: &RequestContext<'_>) -
     }
 }
 
-/// The only version of a policy that is built in.
+/// Describes the only version of a built-in policy.
 pub(super) fn built_in_version(policy: BuiltInPolicy) -> (u32, PolicyVersionDescription) {
     let description = PolicyVersionDescription {
         document: Some(policy.text().into()),
@@ -127,7 +123,6 @@ pub(super) fn built_in_version(policy: BuiltInPolicy) -> (u32, PolicyVersionDesc
     (BUILT_IN_VERSION, description)
 }
 
-/// A version of a managed policy.
 pub(super) fn version(policy: &ManagedPolicy, version: &PolicyVersion) -> PolicyVersionDescription {
     PolicyVersionDescription {
         document: Some(version.document.text().clone()),
@@ -137,12 +132,11 @@ pub(super) fn version(policy: &ManagedPolicy, version: &PolicyVersion) -> Policy
     }
 }
 
-/// `v` and the number of a version.
 pub(super) fn version_id(number: u32) -> String {
     format!("v{number}")
 }
 
-/// An access key of a user, or of root.
+/// Describes an access key. `user` is `None` for root.
 pub(super) fn access_key(key: &AccessKey, user: Option<&UserName>) -> AccessKeyMetadata {
     AccessKeyMetadata {
         user_name: user.cloned(),
@@ -152,7 +146,6 @@ pub(super) fn access_key(key: &AccessKey, user: Option<&UserName>) -> AccessKeyM
     }
 }
 
-/// The name and the ARN of a managed policy.
 pub(super) fn name_and_arn(policy: PolicyRef, ctx: &RequestContext<'_>) -> Option<(String, Arc<str>)> {
     let arn = ctx.state().policy_arn(policy)?;
     let name = arn.rsplit('/').next()?.to_owned();

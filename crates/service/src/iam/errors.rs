@@ -1,11 +1,11 @@
-//! Refusals of changes of identities, in AWS's words.
+//! Maps rejected identity changes to AWS's IAM error codes and messages.
 
 use state::IdentityRefusal;
 use types::{ApiError, ErrorCode, limits};
 
 use super::validate::Entity;
 
-/// The refusal, in words that name what the request is about.
+/// Converts a rejection into an API error about `entity`.
 pub(super) fn refusal(refusal: IdentityRefusal, entity: &Entity) -> ApiError {
     use ErrorCode::{
         DeleteConflict, EntityAlreadyExists, InvalidAuthenticationCode, InvalidInput, LimitExceeded,

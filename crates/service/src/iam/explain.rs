@@ -1,4 +1,4 @@
-//! Explanations of decisions on requests that nobody makes, by the policies in force.
+//! ExplainDecision: explains how the current policies would decide a hypothetical request.
 
 use std::borrow::Cow;
 
@@ -12,14 +12,14 @@ use crate::pipeline::authorize::{Action, Authorized, KeyObject, Object, RoleObje
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
-/// The name of a role's session in an explanation that names none.
+/// The role session name to use if the request specifies none.
 const SESSION: &str = "explained";
 const PROVIDER_NEEDS_ROLE: &str = "For an identity provider, the resource must be a role ARN and the action one of \
                                    sts:AssumeRoleWithWebIdentity, sts:TagSession and sts:SetSourceIdentity.";
 
 use_case! {
-    /// Explains the decision on a request that the principal would make.
-    // An explanation tells no more than a simulation, so it needs the same permission.
+    /// Explains the decision for a hypothetical request by a principal.
+    // An explanation reveals no more than a simulation, so it needs the same permission.
     ExplainDecision(ExplainDecisionInput => IdentityRequest<DecisionAsked>) -> ExplainDecisionOutput = explain_decision,
         action = SimulatePrincipalPolicy;
 }
@@ -29,7 +29,7 @@ impl Read for ExplainDecision {
         let Entity::Source(arn) = &request.entity else { return Err(ErrorCode::InternalService.into()) };
         let own = ctx.as_if_by(ctx.principal.clone(), &request.namespace);
         let object = object(&request.object, &own);
-        // The answer quotes the object's own policy, which not everybody may read who may simulate.
+        // The response quotes the resource's policy, and permission to simulate does not imply permission to read it.
         let given = request.given.as_deref();
         match &object {
             Object::Secret(_) => must_be_allowed(&own, Action::GetResourcePolicy, &object, given).map(drop)?,
@@ -78,7 +78,7 @@ fn object<'v>(asked: &'v AskedObject, ctx: &'v RequestContext<'_>) -> Object<'v>
     }
 }
 
-/// The principal that an ARN of the caller's account names. A role gets a session of its own.
+/// Resolves an ARN in the caller's account to a principal. A role gets a synthetic session.
 fn principal(arn: &str, ctx: &RequestContext<'_>) -> Option<Principal> {
     let (account, state) = (ctx.namespace.account, ctx.state());
     let root = Principal::Root(account);

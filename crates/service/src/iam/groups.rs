@@ -1,4 +1,4 @@
-//! Groups, and who is in them.
+//! IAM groups and group membership.
 
 use state::{Applied, Group, IdentityChange, IdentityRefusal, NewGroup};
 use std::sync::Arc;
@@ -22,9 +22,9 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 use_case! {
-    /// Makes a group.
+    /// Creates a group.
     CreateGroup(CreateGroupInput => IdentityRequest<NewGroupAsked>) -> CreateGroupOutput = create_group;
-    /// Shows a group, and its users.
+    /// Returns a group and its members.
     GetGroup(GetGroupInput => IdentityRequest<Page>) -> GetGroupOutput = get_group;
     /// Lists the groups of the account.
     ListGroups(ListGroupsInput => IdentityRequest<ListedUnder>) -> ListGroupsOutput = list_groups;
@@ -35,7 +35,7 @@ use_case! {
 changes! {
     type Change = IdentityChange;
 
-    /// Gives a group another name or path.
+    /// Changes a group's name or path.
     UpdateGroup(UpdateGroupInput => IdentityRequest<RenamedGroup>) -> () = update_group, change = |request, ctx| {
         let Entity::Group(name) = &request.entity else { return Err(no_such("group", "")) };
         let group = group(ctx, name)?;
@@ -44,17 +44,17 @@ changes! {
         may_become(ctx, Action::UpdateGroup, &future, &[])?;
         Ok(IdentityChange::UpdateGroup { group: group.id, name, path })
     };
-    /// Deletes a group without users and policies.
+    /// Deletes a group that has no members or policies.
     DeleteGroup(DeleteGroupInput => IdentityRequest<()>) -> () = delete_group, change = |request, ctx| {
         id_of(&request.entity, ctx).map(IdentityChange::DeleteGroup)
     };
-    /// Puts a user into a group.
+    /// Adds a user to a group.
     AddUserToGroup(AddUserToGroupInput => IdentityRequest<Membership>) -> () = add_user_to_group,
         change = |request, ctx| {
             let group = id_of(&request.entity, ctx)?;
             Ok(IdentityChange::AddUserToGroup { user: user(ctx, &request.user)?.id, group })
         };
-    /// Takes a user out of a group.
+    /// Removes a user from a group.
     RemoveUserFromGroup(RemoveUserFromGroupInput => IdentityRequest<Membership>) -> () = remove_user_from_group,
         change = |request, ctx| {
             let group = id_of(&request.entity, ctx)?;

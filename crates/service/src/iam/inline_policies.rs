@@ -1,4 +1,4 @@
-//! Inline policies of users, groups and roles.
+//! IAM operations on the inline policies of users, groups and roles.
 
 use state::IdentityChange;
 use types::{ApiError, ErrorCode};
@@ -20,36 +20,27 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {
-    /// Shows an inline policy of a user.
     GetUserPolicy(GetUserPolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_user_policy;
-    /// Shows an inline policy of a group.
     GetGroupPolicy(GetGroupPolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_group_policy;
-    /// Shows an inline policy of a role.
     GetRolePolicy(GetRolePolicyInput => IdentityRequest<InlineNamed>) -> InlinePolicyOutput = get_role_policy;
-    /// Lists the inline policies of a user.
     ListUserPolicies(ListUserPoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput = list_user_policies;
-    /// Lists the inline policies of a group.
     ListGroupPolicies(ListGroupPoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput
         = list_group_policies;
-    /// Lists the inline policies of a role.
     ListRolePolicies(ListRolePoliciesInput => IdentityRequest<Page>) -> ListInlinePoliciesOutput = list_role_policies;
 }
 
 changes! {
     type Change = IdentityChange;
 
-    /// Gives a user an inline policy, in the place of the one of its name.
+    /// Adds an inline policy to a user, replacing any policy of the same name.
     PutUserPolicy(PutUserPolicyInput => IdentityRequest<InlinePut>) -> () = put_user_policy, change = put;
-    /// Gives a group an inline policy, in the place of the one of its name.
+    /// Adds an inline policy to a group, replacing any policy of the same name.
     PutGroupPolicy(PutGroupPolicyInput => IdentityRequest<InlinePut>) -> () = put_group_policy, change = put;
-    /// Gives a role an inline policy, in the place of the one of its name.
+    /// Adds an inline policy to a role, replacing any policy of the same name.
     PutRolePolicy(PutRolePolicyInput => IdentityRequest<InlinePut>) -> () = put_role_policy, change = put;
-    /// Deletes an inline policy of a user.
     DeleteUserPolicy(DeleteUserPolicyInput => IdentityRequest<InlineNamed>) -> () = delete_user_policy, change = delete;
-    /// Deletes an inline policy of a group.
     DeleteGroupPolicy(DeleteGroupPolicyInput => IdentityRequest<InlineNamed>) -> () = delete_group_policy,
         change = delete;
-    /// Deletes an inline policy of a role.
     DeleteRolePolicy(DeleteRolePolicyInput => IdentityRequest<InlineNamed>) -> () = delete_role_policy, change = delete;
 }
 
@@ -59,7 +50,7 @@ fn put(request: &IdentityRequest<InlinePut>, ctx: &RequestContext<'_>) -> Result
 }
 
 fn delete(request: &IdentityRequest<InlineNamed>, ctx: &RequestContext<'_>) -> Result<IdentityChange, ApiError> {
-    // The policy is looked up for the text of a refusal.
+    // Look the policy up first so that the error names it if it is missing.
     get(request, ctx)?;
     let of = id_of(&request.entity, ctx)?;
     Ok(IdentityChange::DeleteInlinePolicy { of, name: request.name.clone() })
@@ -71,7 +62,7 @@ fn get(request: &IdentityRequest<InlineNamed>, ctx: &RequestContext<'_>) -> Resu
         Entity::Group(name) => (IdentityName::Group(name.clone()), "group"),
         Entity::Role(name) => (IdentityName::Role(name.clone()), "role"),
         Entity::User(name) => (IdentityName::User(name.clone()), "user"),
-        // Nothing else has inline policies.
+        // Only users, groups and roles have inline policies.
         _ => return Err(ErrorCode::InternalService.into()),
     };
     let found = ctx.state().permissions(&id).and_then(|permissions| permissions.inline_named(&request.name));

@@ -1,4 +1,4 @@
-//! Managed policies and their versions.
+//! IAM operations on managed policies and their versions.
 
 use state::{Applied, IdentityChange, IdentityRefusal, NewPolicy, PolicyRef};
 use types::ApiError;
@@ -21,19 +21,15 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
-    /// Makes a managed policy.
     CreatePolicy(CreatePolicyInput => IdentityRequest<NewPolicyAsked>) -> PolicyOutput = create_policy;
-    /// Shows a managed policy.
     GetPolicy(GetPolicyInput => IdentityRequest<()>) -> PolicyOutput = get_policy;
-    /// Lists managed policies: those of the account, and those that are built in.
+    /// Lists the account's customer managed policies and the built-in policies.
     ListPolicies(ListPoliciesInput => IdentityRequest<ListedPolicies>) -> ListPoliciesOutput = list_policies;
-    /// Makes a version of a managed policy.
     CreatePolicyVersion(CreatePolicyVersionInput => IdentityRequest<NewVersion>) -> PolicyVersionOutput
         = create_policy_version;
-    /// Shows a version of a managed policy.
     GetPolicyVersion(GetPolicyVersionInput => IdentityRequest<VersionAsked>) -> PolicyVersionOutput
         = get_policy_version;
-    /// Lists the versions of a managed policy, the newest first.
+    /// Lists the versions of a managed policy, newest first.
     ListPolicyVersions(ListPolicyVersionsInput => IdentityRequest<Page>) -> ListPolicyVersionsOutput
         = list_policy_versions;
 }
@@ -41,17 +37,16 @@ use_case! {
 changes! {
     type Change = IdentityChange;
 
-    /// Deletes a managed policy that is attached to no identity.
+    /// Deletes a managed policy. It must not be attached to any identity.
     DeletePolicy(DeletePolicyInput => IdentityRequest<()>) -> () = delete_policy, change = |request, ctx| {
         id_of(&request.entity, ctx).map(IdentityChange::DeletePolicy)
     };
-    /// Deletes a version of a managed policy that is not in force.
+    /// Deletes a non-default version of a managed policy.
     DeletePolicyVersion(DeletePolicyVersionInput => IdentityRequest<VersionAsked>) -> () = delete_policy_version,
         change = |request, ctx| {
             let (policy, version) = version_of(request, ctx)?;
             Ok(IdentityChange::DeletePolicyVersion { policy, version })
         };
-    /// Puts a version of a managed policy in force.
     SetDefaultPolicyVersion(SetDefaultPolicyVersionInput => IdentityRequest<VersionAsked>) -> ()
         = set_default_policy_version, change = |request, ctx| {
             let (policy, version) = version_of(request, ctx)?;
@@ -188,7 +183,7 @@ impl Read for ListPolicyVersions {
         let listing = Listing { action: Action::ListPolicyVersions, of: &[arn] };
         let entries = versions.into_iter().map(|(number, version)| {
             let version = PolicyVersionDescription { document: None, ..version };
-            // Keys rise while the numbers fall.
+            // Pagination needs ascending keys, but versions are listed in descending order.
             (format!("{:010}", u32::MAX - number), version)
         });
         let (versions, marker) = page(ctx, &listing, &request, entries)?;
@@ -212,7 +207,7 @@ fn new_version(request: &IdentityRequest<NewVersion>, ctx: &RequestContext<'_>) 
     Ok(IdentityChange::CreatePolicyVersion { policy, document, set_default })
 }
 
-/// A version that is there, for the words of a refusal.
+/// Resolves the policy ID and version number, with an error that names the version if it does not exist.
 fn version_of(
     request: &IdentityRequest<VersionAsked>,
     ctx: &RequestContext<'_>,
@@ -223,7 +218,7 @@ fn version_of(
     version.map(|version| (policy.id, version)).ok_or_else(|| no_such_version(arn, &request.given))
 }
 
-/// The ARN that the request names.
+/// Returns the policy ARN, or an empty string if `entity` is not a policy.
 pub(super) fn arn(entity: &Entity) -> &str {
     match entity {
         Entity::Policy(arn) => arn,

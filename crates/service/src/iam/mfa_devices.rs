@@ -1,4 +1,6 @@
-//! MFA devices. Their seeds are drawn and sealed by the node that makes them, and shown once.
+//! IAM operations on virtual MFA devices.
+//!
+//! The node that handles the create request generates and encrypts the seed. The seed is returned only once.
 
 use std::sync::Arc;
 
@@ -28,52 +30,49 @@ use crate::sts::mfa;
 const NOT_CONSECUTIVE: &str = "Authentication code for device is not valid.";
 
 use_case! {
-    /// Makes a device that belongs to no user yet.
+    /// Creates an unassigned MFA device.
     CreateVirtualMFADevice(CreateVirtualMFADeviceInput => IdentityRequest<NewMfaDeviceAsked>)
         -> CreateVirtualMFADeviceOutput = create_virtual_mfa_device;
-    /// Lists the devices of a user, or of the caller.
+    /// Lists the MFA devices of a user, by default the caller.
     ListMFADevices(ListMFADevicesInput => IdentityRequest<Page>) -> ListMFADevicesOutput = list_mfa_devices;
-    /// Lists the devices of the account.
+    /// Lists the MFA devices in the account.
     ListVirtualMFADevices(ListVirtualMFADevicesInput => IdentityRequest<ListedMfaDevices>)
         -> ListVirtualMFADevicesOutput = list_virtual_mfa_devices;
-    /// Lists the tags of a device.
     ListMFADeviceTags(ListMFADeviceTagsInput => IdentityRequest<Page>) -> ListTagsOutput = list_mfa_device_tags;
 }
 
 changes! {
     type Change = IdentityChange;
 
-    /// Deletes a device that belongs to no user.
+    /// Deletes an unassigned MFA device.
     DeleteVirtualMFADevice(DeleteVirtualMFADeviceInput => IdentityRequest<MfaDeviceAsked>) -> ()
         = delete_virtual_mfa_device, change = |request, ctx| {
             device(&request.0, ctx).map(|device| IdentityChange::DeleteMfaDevice(device.serial.clone()))
         };
-    /// Gives a device to a user who can show two codes of it.
+    /// Assigns an MFA device to a user. Requires two consecutive codes.
     EnableMFADevice(EnableMFADeviceInput => IdentityRequest<TwoCodes>) -> () = enable_mfa_device,
         change = |request, ctx| {
             let user = id_of(&request.entity, ctx)?;
             let device = device(&request.serial, ctx)?;
             if device.enabled.is_some() {
-                // This comes before the caller learns which codes the device shows.
+                // Check this before the codes, so that the caller cannot probe the codes of an assigned device.
                 return Err(refusal(IdentityRefusal::MfaDeviceInUse, &request.entity));
             }
             let (drift, step) = follow(device, request, ctx)?;
             Ok(changed(device, MfaChange::Enable { user, drift, step }))
         };
-    /// Takes a device from its user.
+    /// Unassigns an MFA device from its user.
     DeactivateMFADevice(DeactivateMFADeviceInput => IdentityRequest<MfaDeviceAsked>) -> () = deactivate_mfa_device,
         change = |request, ctx| {
             let user = id_of(&request.entity, ctx)?;
             Ok(changed(device_of(user, &request.0, ctx)?, MfaChange::Deactivate))
         };
-    /// Sets tags of a device.
     TagMFADevice(TagMFADeviceInput => IdentityRequest<Vec<Tag>>) -> () = tag_mfa_device, change = |request, ctx| {
         let device = subject(&request.entity, ctx)?;
         let stays = |known: &&Tag| !request.iter().any(|tag| tag.key.eq_ignore_ascii_case(&known.key));
         let tags = device.tags.iter().filter(stays).chain(&***request).cloned().collect();
         Ok(IdentityChange::TagMfaDevice { serial: device.serial.clone(), tags })
     };
-    /// Removes tags of a device.
     UntagMFADevice(UntagMFADeviceInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_mfa_device,
         change = |request, ctx| {
             let device = subject(&request.entity, ctx)?;
@@ -81,7 +80,7 @@ changes! {
             let tags = device.tags.iter().filter(stays).cloned().collect();
             Ok(IdentityChange::TagMfaDevice { serial: device.serial.clone(), tags })
         };
-    /// Follows the clock of a device again.
+    /// Resynchronizes with the clock of an MFA device.
     ResyncMFADevice(ResyncMFADeviceInput => IdentityRequest<TwoCodes>) -> () = resync_mfa_device,
         change = |request, ctx| {
             let device = device_of(id_of(&request.entity, ctx)?, &request.serial, ctx)?;
@@ -90,7 +89,7 @@ changes! {
         };
 }
 
-/// The device that is itself the subject of a request.
+/// Returns the MFA device for a request whose target entity is the device itself.
 fn subject<'v>(entity: &Entity, ctx: &'v RequestContext<'_>) -> Result<&'v Arc<MfaDevice>, ApiError> {
     let Entity::MfaDevice(serial) = entity else { return Err(ErrorCode::InternalService.into()) };
     device(serial, ctx)
@@ -128,7 +127,7 @@ impl Write for CreateVirtualMFADevice {
         let address = qr_code::address(&request.name, ctx.namespace.account, &base32);
         Some(CreateVirtualMFADeviceOutput {
             serial_number: request.serial.as_ref().to_owned(),
-            // The seed counts; without its picture it can be typed.
+            // The QR code is optional: the user can type the seed instead.
             qr_code_png: qr_code::png(&address).unwrap_or_else(|_| Plaintext::new(Vec::new())),
             base32_string_seed: base32,
             tags: request.tags.clone(),

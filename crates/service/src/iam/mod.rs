@@ -1,8 +1,8 @@
-//! The operations on users, groups, roles and their policies.
+//! IAM operations on users, groups, roles and their policies.
 //!
-//! Requests name identities by names and ARNs; commands name them by ids, which are resolved here, on the state that
-//! the request is decided on. If an identity is gone or has changed by the time that the command is applied, the
-//! request is decided again.
+//! Requests refer to identities by name or ARN, whereas commands use unique IDs. IDs are resolved here, against the
+//! state that the request is authorized on. If an identity has changed or been deleted by the time the command is
+//! applied, the request is evaluated again.
 
 mod access_keys;
 mod account_summary;
@@ -86,7 +86,7 @@ pub(crate) use tags::{
 };
 pub(crate) use users::{CreateUser, DeleteUser, GetUser, ListUsers, UpdateUser};
 
-/// Root and sessions have no name that a user could be found by.
+/// Root and sessions have no user name to default to.
 const NO_USER: &str = "Must specify userName when calling with non-User credentials";
 const OTHERS_POLICY: &str = "Policy is outside your own account.";
 
@@ -102,7 +102,7 @@ fn role<'v>(ctx: &'v RequestContext<'_>, name: &RoleName) -> Result<&'v Arc<Role
     ctx.state().role_named(ctx.namespace.account, name).ok_or_else(|| no_such("role", name))
 }
 
-/// A managed policy that the account may use: one of its own, or a built-in one.
+/// Resolves the ARN of a built-in policy or of one of the account's managed policies.
 pub(crate) fn policy_ref(ctx: &RequestContext<'_>, arn: &str) -> Result<PolicyRef, ApiError> {
     let found = ctx.state().policy_ref(arn).filter(|policy| match policy {
         PolicyRef::BuiltIn(_) => true,
@@ -113,7 +113,7 @@ pub(crate) fn policy_ref(ctx: &RequestContext<'_>, arn: &str) -> Result<PolicyRe
     found.ok_or_else(|| no_such_policy(arn))
 }
 
-/// A managed policy of the account itself, which can be changed.
+/// Resolves the ARN of one of the account's managed policies. Built-in policies are read-only and yield `AccessDenied`.
 fn own_policy<'v>(ctx: &'v RequestContext<'_>, arn: &str) -> Result<&'v Arc<ManagedPolicy>, ApiError> {
     match policy_ref(ctx, arn)? {
         PolicyRef::BuiltIn(_) => Err(ApiError::new(ErrorCode::AccessDenied, OTHERS_POLICY)),
@@ -121,7 +121,7 @@ fn own_policy<'v>(ctx: &'v RequestContext<'_>, arn: &str) -> Result<&'v Arc<Mana
     }
 }
 
-/// The id of what a request is about.
+/// Resolves the request's target entity to its unique ID.
 pub(crate) fn id_of(entity: &Entity, ctx: &RequestContext<'_>) -> Result<UniqueId, ApiError> {
     match entity {
         Entity::User(name) => user(ctx, name).map(|user| user.id),
@@ -129,28 +129,28 @@ pub(crate) fn id_of(entity: &Entity, ctx: &RequestContext<'_>) -> Result<UniqueI
         Entity::Role(name) => role(ctx, name).map(|role| role.id),
         Entity::Policy(arn) => own_policy(ctx, arn).map(|policy| policy.id),
         Entity::Caller => caller(ctx).map(|user| user.id),
-        // Requests on these ask for no id.
+        // Requests on other entities never need an ID.
         _ => Err(ErrorCode::InternalService.into()),
     }
 }
 
-/// Lets an identity take another name or path only if the caller may also change an identity that has these. Otherwise
-/// a policy on a path could be escaped by a move.
+/// Authorizes a rename or path change against the identity's new ARN. Otherwise a caller could escape a path-based
+/// policy by moving the identity.
 ///
-/// Source: "UpdateUser" and "UpdateGroup" in the IAM API reference: the permission is needed on both ARNs.
+/// Source: "UpdateUser" and "UpdateGroup" in the IAM API reference require the permission on both ARNs.
 fn may_become(ctx: &RequestContext<'_>, action: Action, future: &Entity, tags: &[Tag]) -> Result<(), ApiError> {
     let arn = future.future_arn(ctx.namespace.account).ok_or(ErrorCode::InternalService)?;
     let object = Object::Named { arn: arn.as_str().into(), tags };
     must_be_allowed(ctx, action, &object, Some(&arn)).map(drop)
 }
 
-/// The user that calls.
+/// Returns the calling user. Fails if the caller is not an IAM user.
 fn caller<'v>(ctx: &'v RequestContext<'_>) -> Result<&'v Arc<User>, ApiError> {
     let Principal::User(user) = &ctx.principal else { return Err(ApiError::new(ErrorCode::Validation, NO_USER)) };
     ctx.state().user(&user.id).ok_or_else(|| no_such("user", &user.name))
 }
 
-/// The owner of the access keys that a request concerns.
+/// Returns the owner of the access keys that the request targets.
 fn owner(entity: &Entity, ctx: &RequestContext<'_>) -> Result<Owner, ApiError> {
     match (entity, &ctx.principal) {
         (Entity::Caller, Principal::Root(account)) => Ok(Owner::Root(*account)),
@@ -158,21 +158,20 @@ fn owner(entity: &Entity, ctx: &RequestContext<'_>) -> Result<Owner, ApiError> {
     }
 }
 
-/// Proposes a change of an identity.
 fn change<T>(ctx: &RequestContext<'_>, change: IdentityChange) -> Plan<T> {
     let account = ctx.namespace.account;
     Plan::Propose(state::Command::ChangeIdentity(state::ChangeIdentity { account, change }))
 }
 
-/// Records a change that was applied, if it concerns root or administrators. `ctx` is the one that the change was
-/// planned on.
+/// Logs an applied change if it affects root or an administrator. `view` must be the request context that the change
+/// was planned on.
 fn note(action: Action, change: &IdentityChange, ctx: &RequestContext<'_>) {
     if let Some(subject) = administrators::concerned(change, ctx.state()) {
         audit::administration(action, ctx, &subject);
     }
 }
 
-/// The result of a change of an identity; `None` for other commands.
+/// Returns the result of an identity change, or `None` for other commands.
 const fn applied(applied: &Applied) -> Option<IdentityApplied> {
     match applied {
         Applied::Identity(applied) => Some(*applied),
@@ -190,7 +189,7 @@ impl<A> Change<IdentityRequest<A>> for IdentityChange {
     }
 
     fn on_applied(action: Action, change: impl FnOnce() -> Result<Self, ApiError>, ctx: &RequestContext<'_>) {
-        // On the same view it is the same change.
+        // The same request context yields the same change as in `plan`.
         if let Ok(change) = change() {
             note(action, &change, ctx);
         }

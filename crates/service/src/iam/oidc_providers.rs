@@ -1,4 +1,4 @@
-//! Identity providers.
+//! IAM operations on OpenID Connect (OIDC) identity providers.
 
 use std::sync::Arc;
 
@@ -29,16 +29,12 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
-    /// Makes an identity provider known.
     CreateOpenIDConnectProvider(CreateOpenIDConnectProviderInput => IdentityRequest<NewProviderAsked>)
         -> CreateOpenIDConnectProviderOutput = create_open_id_connect_provider;
-    /// Shows an identity provider.
     GetOpenIDConnectProvider(GetOpenIDConnectProviderInput => IdentityRequest<()>) -> GetOpenIDConnectProviderOutput
         = get_open_id_connect_provider;
-    /// Lists the identity providers of the account.
     ListOpenIDConnectProviders(ListOpenIDConnectProvidersInput => IdentityRequest<()>)
         -> ListOpenIDConnectProvidersOutput = list_open_id_connect_providers;
-    /// Lists the tags of an identity provider.
     ListOpenIDConnectProviderTags(ListOpenIDConnectProviderTagsInput => IdentityRequest<Page>) -> ListTagsOutput
         = list_open_id_connect_provider_tags;
 }
@@ -46,12 +42,12 @@ use_case! {
 changes! {
     type Change = IdentityChange;
 
-    /// Has an identity provider be known no more. Sessions that it has vouched for go on.
+    /// Deletes an identity provider. Sessions already issued for its tokens remain valid.
     DeleteOpenIDConnectProvider(DeleteOpenIDConnectProviderInput => IdentityRequest<()>) -> ()
         = delete_open_id_connect_provider, change = |request, ctx| {
             provider(&request.entity, ctx).map(|known| IdentityChange::DeleteOidcProvider(known.facts.arn.clone()))
         };
-    /// Lets an audience in. One that is there stays so.
+    /// Adds a client ID (audience). Succeeds if the provider already has it.
     AddClientIDToOpenIDConnectProvider(AddClientIDToOpenIDConnectProviderInput => IdentityRequest<ClientId>) -> ()
         = add_client_id_to_open_id_connect_provider, change = |request, ctx| {
             let mut facts = provider(&request.entity, ctx)?.facts.clone();
@@ -65,27 +61,26 @@ changes! {
             }
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
-    /// Removes an audience from an identity provider. An audience that the provider does not have is no error.
+    /// Removes a client ID (audience). Succeeds if the provider does not have it.
     RemoveClientIDFromOpenIDConnectProvider(RemoveClientIDFromOpenIDConnectProviderInput => IdentityRequest<ClientId>)
         -> () = remove_client_id_from_open_id_connect_provider, change = |request, ctx| {
             let mut facts = provider(&request.entity, ctx)?.facts.clone();
             facts.client_ids.retain(|known| *known != request.0);
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
-    /// Changes the thumbprints of an identity provider.
     UpdateOpenIDConnectProviderThumbprint(UpdateOpenIDConnectProviderThumbprintInput => IdentityRequest<Thumbprints>)
         -> () = update_open_id_connect_provider_thumbprint, change = |request, ctx| {
             let known = provider(&request.entity, ctx)?;
             let facts = ProviderFacts { thumbprints: request.0.clone(), ..known.facts.clone() };
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
-    /// Changes the keys of an identity provider, or where they are fetched.
+    /// Updates an identity provider's signing keys, or the URL they are fetched from.
     UpdateOpenIDConnectProviderKeys(UpdateOpenIDConnectProviderKeysInput => IdentityRequest<KeySource>) -> ()
         = update_open_id_connect_provider_keys, change = |request, ctx| {
             let known = provider(&request.entity, ctx)?;
             Ok(IdentityChange::ChangeOidcProvider(with_source(known.facts.clone(), request)))
         };
-    /// Has an API server review the tokens of an identity provider, or nobody.
+    /// Sets or clears the Kubernetes API server that reviews an identity provider's tokens.
     UpdateOpenIDConnectProviderTokenReview(UpdateOpenIDConnectProviderTokenReviewInput => IdentityRequest<Option<ApiServerAsked>>)
         -> () = update_open_id_connect_provider_token_review, change = |request, ctx| {
             let provider = provider(&request.entity, ctx)?.facts.arn.clone();
@@ -97,7 +92,6 @@ changes! {
             });
             Ok(IdentityChange::ReviewTokens { provider, review })
         };
-    /// Sets tags of an identity provider.
     TagOpenIDConnectProvider(TagOpenIDConnectProviderInput => IdentityRequest<Vec<Tag>>) -> ()
         = tag_open_id_connect_provider, change = |request, ctx| {
             let mut facts = provider(&request.entity, ctx)?.facts.clone();
@@ -106,7 +100,6 @@ changes! {
             facts.tags.extend(request.iter().cloned());
             Ok(IdentityChange::ChangeOidcProvider(facts))
         };
-    /// Removes tags of an identity provider.
     UntagOpenIDConnectProvider(UntagOpenIDConnectProviderInput => IdentityRequest<Vec<Arc<str>>>) -> ()
         = untag_open_id_connect_provider, change = |request, ctx| {
             let mut facts = provider(&request.entity, ctx)?.facts.clone();

@@ -1,6 +1,6 @@
-//! Pages of listings, and the markers between them.
+//! Pagination for IAM list operations.
 //!
-//! A marker holds the name that the next page begins behind, sealed for the caller and the listing.
+//! A marker contains the key of the last entry returned. It is encrypted and bound to the caller and the listing.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -11,20 +11,19 @@ use super::validate::Page;
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::Action;
 
-/// The first byte of a marker's binding. Those of keys and of secrets are smaller numbers.
+/// First byte of a marker's associated data. KMS and Secrets Manager tokens use smaller values.
 const MARKER: u8 = 48;
 
-/// A listing: its action, and the names that it is about.
+/// Identifies a listing by its action and the names that scope it.
 pub(super) struct Listing<'a> {
     pub(super) action: Action,
     pub(super) of: &'a [&'a str],
 }
 
-/// One page of `entries`, which come in the order of the keys that they have with them, and the marker of the next
-/// page.
+/// Returns one page of `entries` and the marker for the next page. `entries` must be sorted by key.
 ///
 /// # Errors
-/// Validation for a marker that was not made for this listing.
+/// `Validation` if the marker was not issued for this listing.
 pub(super) fn page<T>(
     ctx: &RequestContext<'_>,
     listing: &Listing<'_>,
@@ -34,11 +33,8 @@ pub(super) fn page<T>(
     page_from(ctx, listing, page, |_| entries)
 }
 
-/// One page of a listing that may be long, as [`page`] makes it. `entries` is given the last key of the page before,
-/// and begins behind it or earlier.
-///
-/// # Errors
-/// Those of [`page`].
+/// Like [`page`], for listings that may be long. `entries` receives the last key of the previous page, so it can skip
+/// ahead. It may also start earlier.
 pub(super) fn page_from<T, E: Iterator<Item = (String, T)>>(
     ctx: &RequestContext<'_>,
     listing: &Listing<'_>,
@@ -48,11 +44,8 @@ pub(super) fn page_from<T, E: Iterator<Item = (String, T)>>(
     page_with_room(ctx, listing, page, |_| 0, entries)
 }
 
-/// One page of a listing whose entries may be large, as [`page_from`] makes it. It ends before its entries, by `size`,
-/// have more bytes than a page may.
-///
-/// # Errors
-/// Those of [`page`].
+/// Like [`page_from`], for entries that may be large. Ends the page before the total `size` of its entries exceeds the
+/// page size limit, but never before the first entry.
 pub(super) fn page_with_room<T, E: Iterator<Item = (String, T)>>(
     ctx: &RequestContext<'_>,
     listing: &Listing<'_>,
@@ -62,7 +55,7 @@ pub(super) fn page_with_room<T, E: Iterator<Item = (String, T)>>(
 ) -> Result<(Vec<T>, Option<String>), ApiError> {
     let bound_to = bound_to(ctx, listing);
     let after = page.marker.as_ref().map(|marker| open(ctx, &bound_to, marker)).transpose()?;
-    // The entry before the page may be gone by now.
+    // Compare keys, because the last entry of the previous page may have been deleted since.
     let is_behind = |key: &String| after.as_ref().is_none_or(|after| key > after);
     let mut entries = entries(after.as_deref()).filter(|(key, _)| is_behind(key)).peekable();
     let (mut listed, mut last, mut room) = (Vec::new(), None, limits::PAGE_BYTES);
@@ -86,7 +79,8 @@ fn open(ctx: &RequestContext<'_>, bound_to: &[u8], marker: &str) -> Result<Strin
         .ok_or_else(|| ApiError::new(ErrorCode::Validation, "Invalid Marker."))
 }
 
-/// Unambiguous, and equal for equal listings of one caller. The size of the page is not in it.
+/// Returns a marker's associated data, which unambiguously encodes the caller and the listing. The page size is not
+/// included.
 fn bound_to(ctx: &RequestContext<'_>, listing: &Listing<'_>) -> Vec<u8> {
     let account = ctx.namespace.account.to_string();
     let principal = ctx.principal.arn();

@@ -3,9 +3,9 @@
 use policy::{Actions, Kind, Policy, Statement};
 use types::limits;
 
-/// Bytes of the longest text that is parsed: the longest resource policy, if all its characters take four bytes.
+/// Size limit for parsing: the longest resource policy, if every character takes four bytes.
 const TEXT_BYTES: usize = 4 * limits::RESOURCE_POLICY_CHARS;
-/// Pattern comparisons that one policy may take. The lint is quadratic in the actions of a statement.
+/// Maximum number of pattern comparisons per policy. The lint is quadratic in a statement's actions.
 const COMPARISONS: usize = 50_000;
 /// Upper estimate of the known actions that the lint compares each pattern with, once and again for each condition.
 const KNOWN_ACTIONS: usize = 64;

@@ -1,11 +1,11 @@
-//! Principals of a policy that is about to be stored.
+//! Validates the principals of a policy before it is stored.
 
 use policy::{Malformed, Policy};
 
 use crate::pipeline::RequestContext;
 
-/// Finds a user or a role of the account that a policy names and that is not there, with its place. `apply` refuses
-/// such a policy too, but does not say which principal it is.
+/// Finds a nonexistent user or role of this account that the policy names, and its position in `text`. `apply` also
+/// rejects such a policy, but does not say which principal is missing.
 pub(crate) fn missing_principal(text: &str, policy: &Policy, ctx: &RequestContext<'_>) -> Option<Malformed> {
     let account = ctx.namespace.account.to_string();
     let named = policy.principals_to_resolve().into_iter();

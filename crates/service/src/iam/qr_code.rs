@@ -1,27 +1,24 @@
-//! The seed of an MFA device as a picture, which a telephone reads.
+//! Renders an MFA device's seed as a QR code for authenticator apps.
 
 use qrcodegen::{QrCode, QrCodeEcc};
 use types::{AccountId, ApiError, ErrorCode, Plaintext};
 
 const ISSUER: &str = "Conclave";
-/// Pixels of a module, and modules of the margin that readers need.
+/// Pixels per QR module, and the width in modules of the quiet zone that scanners need.
 const SCALE: usize = 4;
 const MARGIN: usize = 4;
 const WHITE: u8 = 255;
 
-/// The text of the picture, in the form that all apps know.
+/// Builds the `otpauth://` URI that authenticator apps expect in the QR code.
 pub(crate) fn address(device: &str, account: AccountId, base32: &Plaintext) -> Plaintext {
     let seed = String::from_utf8_lossy(base32.expose_secret());
-    // The few characters of a device's name that mean something in an address.
+    // Escape the few characters allowed in a device name that are reserved in a URI.
     let device = device.replace('+', "%2B").replace('=', "%3D").replace(',', "%2C").replace('@', "%40");
     let text = format!("otpauth://totp/{ISSUER}:{device}%40{account}?secret={seed}&issuer={ISSUER}");
     Plaintext::new(text.into_bytes())
 }
 
-/// A PNG that says `text`.
-///
-/// # Errors
-/// InternalService.
+/// Renders `text` as a QR code in PNG format. Fails with InternalService if it cannot be encoded.
 pub(crate) fn png(text: &Plaintext) -> Result<Plaintext, ApiError> {
     let text = String::from_utf8_lossy(text.expose_secret());
     let code = QrCode::encode_text(&text, QrCodeEcc::Medium).map_err(|_| ErrorCode::InternalService)?;

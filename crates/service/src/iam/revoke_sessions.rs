@@ -1,4 +1,4 @@
-//! The end of sessions before their time.
+//! Revocation of sessions before they expire.
 
 use state::IdentityChange;
 
@@ -10,12 +10,12 @@ use crate::pipeline::macros::changes;
 changes! {
     type Change = IdentityChange;
 
-    /// Ends all sessions of a role that have begun.
+    /// Revokes all existing sessions of a role.
     RevokeRoleSessions(RevokeRoleSessionsInput => IdentityRequest<()>) -> () = revoke_role_sessions,
         change = |request, ctx| {
             id_of(&request.entity, ctx).map(IdentityChange::RevokeSessions)
         };
-    /// Ends all sessions of a user that have begun; its access keys stay good.
+    /// Revokes all existing sessions of a user. The user's access keys remain valid.
     RevokeUserSessions(RevokeUserSessionsInput => IdentityRequest<()>) -> () = revoke_user_sessions,
         change = |request, ctx| {
             id_of(&request.entity, ctx).map(IdentityChange::RevokeSessions)

@@ -1,4 +1,4 @@
-//! Roles.
+//! IAM operations on roles.
 
 use std::sync::Arc;
 
@@ -22,15 +22,12 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 use_case! {
-    /// Makes a role.
     CreateRole(CreateRoleInput => IdentityRequest<NewRoleAsked>) -> RoleOutput = create_role;
-    /// Shows a role.
     GetRole(GetRoleInput => IdentityRequest<()>) -> GetRoleOutput = get_role;
-    /// Lists the roles of the account.
     ListRoles(ListRolesInput => IdentityRequest<ListedUnder>) -> ListRolesOutput = list_roles;
-    /// Changes the description or the longest session of a role.
+    /// Updates a role's description or maximum session duration.
     UpdateRole(UpdateRoleInput => IdentityRequest<ChangedRole>) -> UpdateRoleOutput = update_role;
-    /// Describes a role anew, and shows it.
+    /// Updates a role's description and returns the role.
     UpdateRoleDescription(UpdateRoleDescriptionInput => IdentityRequest<ChangedRole>) -> RoleOutput
         = update_role_description;
 }
@@ -38,11 +35,11 @@ use_case! {
 changes! {
     type Change = IdentityChange;
 
-    /// Deletes a role that has no belongings left, such as policies.
+    /// Deletes a role. Its policies and other dependent resources must be removed first.
     DeleteRole(DeleteRoleInput => IdentityRequest<()>) -> () = delete_role, change = |request, ctx| {
         id_of(&request.entity, ctx).map(IdentityChange::DeleteRole)
     };
-    /// Changes who may use a role.
+    /// Replaces a role's trust policy.
     UpdateAssumeRolePolicy(UpdateAssumeRolePolicyInput => IdentityRequest<Arc<str>>) -> () = update_assume_role_policy,
         change = |request, ctx| {
             let role = id_of(&request.entity, ctx)?;
@@ -134,7 +131,7 @@ impl Write for UpdateRoleDescription {
         updated(request, ctx)
     }
 
-    /// The view is that of the plan: `apply` refuses the change if the role has changed since.
+    /// `view` is the state that the change was planned on. `apply` rejects the change if the role has changed since.
     fn output(done: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         applied(&done)?;
         let described = described(&request.entity, ctx).ok()?;

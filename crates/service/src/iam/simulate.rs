@@ -1,4 +1,4 @@
-//! Simulations of decisions. Everything is matched by its text, so the named principals and resources need not exist.
+//! The IAM policy simulator. Matching is textual, so the principals and resources in a simulation need not exist.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,30 +22,30 @@ use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
-/// AWS's name for a policy that came with the request.
+/// AWS's source type for a policy supplied in the request.
 const GIVEN: &str = "IAM Policy";
 const GIVEN_BOUNDARY: &str = "IAM Permissions Boundary Policy";
 const GIVEN_OF_RESOURCE: &str = "Resource Policy";
-/// Steps of reading a policy, for each of its bytes.
+/// Work budget charged per byte of policy parsed.
 const STEPS_PER_BYTE_READ: u64 = 64;
-/// Steps of holding a statement against an action and a resource.
+/// Work budget charged for matching one statement against an action and a resource.
 const STEPS_PER_STATEMENT: u64 = 64;
-/// Bytes of XML around a matched statement, and around a missing condition key.
+/// XML overhead of a matched statement and of a missing condition key, respectively.
 const STATEMENT_MARKUP_BYTES: usize = 256;
 const KEY_MARKUP_BYTES: usize = 32;
 const TOO_LONG: &str = "The simulation takes too long: ask for fewer results at once, by MaxItems.";
 
 use_case! {
-    /// Tells what the policies in the request would decide.
+    /// Evaluates the policies in the request.
     SimulateCustomPolicy(SimulateCustomPolicyInput => IdentityRequest<Simulated>) -> SimulatePolicyOutput
         = simulate_custom_policy;
-    /// Tells what the policies of a user, a group or a role would decide, with those in the request.
+    /// Evaluates the policies of a user, group or role together with those in the request.
     SimulatePrincipalPolicy(SimulatePrincipalPolicyInput => IdentityRequest<Simulated>) -> SimulatePolicyOutput
         = simulate_principal_policy;
-    /// Names the condition keys that the policies in the request ask for.
+    /// Lists the condition keys used by the policies in the request.
     GetContextKeysForCustomPolicy(GetContextKeysForCustomPolicyInput => IdentityRequest<GivenPolicies>)
         -> ContextKeysOutput = get_context_keys_for_custom_policy;
-    /// Names the condition keys that the policies of a user, a group or a role ask for, and those in the request.
+    /// Lists the condition keys used by the policies of a user, group or role and by those in the request.
     GetContextKeysForPrincipalPolicy(GetContextKeysForPrincipalPolicyInput => IdentityRequest<GivenPolicies>)
         -> ContextKeysOutput = get_context_keys_for_principal_policy;
 }
@@ -66,7 +66,7 @@ impl Read for GetContextKeysForPrincipalPolicy {
     }
 }
 
-/// The condition keys of all policies. Their case does not count.
+/// Collects the condition keys of `policies`, deduplicated case-insensitively.
 fn context_keys<'p>(policies: impl Iterator<Item = &'p Arc<Policy>>) -> ContextKeysOutput {
     let mut seen = BTreeSet::new();
     let keys = policies.flat_map(|policy| policy.context_keys()).filter(|key| seen.insert(key.to_ascii_lowercase()));
@@ -87,14 +87,14 @@ impl Read for SimulatePrincipalPolicy {
         let id = source_of(arn, ctx)?;
         let sources = sources(id, ctx.state());
         let boundary = boundary(id, ctx.state());
-        // A group asks for nothing itself.
+        // A group cannot be a caller.
         let caller = request.caller_arn.as_deref().or(Some(arn.as_str()).filter(|_| id.kind() != IdentityKind::Group));
         let listing = Listing { action: Action::SimulatePrincipalPolicy, of: &[arn] };
         simulate(&request, sources, boundary, caller, &listing, ctx).await
     }
 }
 
-/// Reads the policies of a request, with a turn for others after each that is long.
+/// Parses the policies in a request, yielding to other tasks after each long one.
 async fn read(
     texts: impl IntoIterator<Item = &String>,
     kind: Kind,
@@ -158,7 +158,7 @@ async fn simulate(
         evaluation_results.push(described(&result));
         ctx.work.steps.take(steps + size as u64);
         ctx.work.pause().await?;
-        // Each may be about thousands of statements, and others wait for the thread.
+        // One result can involve thousands of statements, so let other tasks run.
         tokio::task::yield_now().await;
         if Instant::now() > ctx.deadline {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, TOO_LONG));
@@ -176,14 +176,14 @@ fn encoded_size(result: &policy::EvaluationResult<'_>) -> usize {
     result.action.len() + result.resource.len() + statements.chain(keys).sum::<usize>()
 }
 
-/// A policy with its name and its kind.
+/// A policy with its source ID and source type.
 type Named = (String, &'static str, Arc<Policy>);
 
 fn source((id, kind, policy): &Named) -> Source<'_> {
     Source { id, kind, policy }
 }
 
-/// The one whose policies are simulated.
+/// Resolves the user, group or role whose policies are simulated.
 fn source_of(arn: &str, ctx: &RequestContext<'_>) -> Result<UniqueId, ApiError> {
     let (account, state) = (ctx.namespace.account, ctx.state());
     let group = || {
@@ -203,7 +203,7 @@ pub(super) fn no_such_source(arn: &str) -> ApiError {
     ApiError::new(ErrorCode::NoSuchEntity, format!("The source {arn} cannot be found."))
 }
 
-/// All policies of an identity: inline and attached ones, and those of the user's groups.
+/// Returns an identity's inline and attached policies, including those of a user's groups.
 fn sources(id: UniqueId, state: &State) -> Vec<Named> {
     let groups = state.user(&id).map(|user| user.groups.as_slice()).unwrap_or_default();
     let of = |id: &UniqueId| policies_of(*id, state);

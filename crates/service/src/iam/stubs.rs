@@ -1,4 +1,5 @@
-//! Operations on things that the cluster never has. One use case answers them all, by their declarations.
+//! Compatibility stubs for IAM operations on resources that Conclave never has. One table-driven use case handles them
+//! all.
 
 use api::{Absent, AbsentInput, NoneThere, Operation, Output, Value, Writer};
 use futures_util::future::BoxFuture;
@@ -10,7 +11,7 @@ use crate::pipeline::audit::OpenRecord;
 use crate::pipeline::authorize::{Action, Decision, Target, authorize};
 use crate::pipeline::{DynRead, DynUseCase, RequestContext};
 
-/// A request for such a thing, and once it has passed the door, the answer.
+/// A request for such a resource. It also serves as the response.
 pub(crate) struct OnAbsent {
     absent: Absent,
     pub(crate) input: AbsentInput,
@@ -77,7 +78,7 @@ impl DynRead for OnAbsent {
     }
 }
 
-/// The name of the subject that lacks the only thing of a kind.
+/// Returns the user name or account ID to report when a singleton resource is not found.
 fn subject(entity: &Entity, ctx: &RequestContext<'_>) -> String {
     match (entity, &ctx.principal) {
         (Entity::User(name), _) => name.to_string(),

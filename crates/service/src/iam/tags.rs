@@ -1,4 +1,4 @@
-//! Tags of users, roles and managed policies.
+//! IAM operations on the tags of users, roles and managed policies.
 
 use std::sync::Arc;
 
@@ -20,28 +20,19 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {
-    /// Lists the tags of a user.
     ListUserTags(ListUserTagsInput => IdentityRequest<Page>) -> ListTagsOutput = list_user_tags;
-    /// Lists the tags of a role.
     ListRoleTags(ListRoleTagsInput => IdentityRequest<Page>) -> ListTagsOutput = list_role_tags;
-    /// Lists the tags of a managed policy.
     ListPolicyTags(ListPolicyTagsInput => IdentityRequest<Page>) -> ListTagsOutput = list_policy_tags;
 }
 
 changes! {
     type Change = IdentityChange;
 
-    /// Sets tags of a user.
     TagUser(TagUserInput => IdentityRequest<Vec<Tag>>) -> () = tag_user, change = tag;
-    /// Sets tags of a role.
     TagRole(TagRoleInput => IdentityRequest<Vec<Tag>>) -> () = tag_role, change = tag;
-    /// Sets tags of a managed policy.
     TagPolicy(TagPolicyInput => IdentityRequest<Vec<Tag>>) -> () = tag_policy, change = tag;
-    /// Removes tags of a user.
     UntagUser(UntagUserInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_user, change = untag;
-    /// Removes tags of a role.
     UntagRole(UntagRoleInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_role, change = untag;
-    /// Removes tags of a managed policy.
     UntagPolicy(UntagPolicyInput => IdentityRequest<Vec<Arc<str>>>) -> () = untag_policy, change = untag;
 }
 
@@ -65,7 +56,7 @@ fn list(action: Action, request: &IdentityRequest<Page>, ctx: &RequestContext<'_
     listed(action, id.as_str(), tags.ok_or(ErrorCode::InternalService)?, request, ctx)
 }
 
-/// A page of the tags of `of`.
+/// Returns one page of `tags`, sorted by key. `of` identifies the tagged entity in the marker.
 pub(super) fn listed(
     action: Action,
     of: &str,

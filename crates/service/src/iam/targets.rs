@@ -1,4 +1,4 @@
-//! The objects of requests on identities.
+//! Resources and condition keys of IAM requests.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -34,14 +34,14 @@ impl<T: Facts> Target for IdentityRequest<T> {
     }
 }
 
-/// The ARN of a managed policy as it stands in the state, however the request spells it: names are found in every case.
-/// Of another account's nothing is known but what the request says.
+/// Returns the canonical ARN of a managed policy, since name lookup is case-insensitive. The ARN of another account's
+/// policy is returned unchanged.
 fn spelt<'v>(arn: &'v str, ctx: &RequestContext<'_>) -> Cow<'v, str> {
     let known = policy_ref(ctx, arn).ok().and_then(|policy| ctx.state().policy_arn(policy));
     known.map_or(Cow::Borrowed(arn), |known| Cow::Owned(known.as_ref().to_owned()))
 }
 
-/// The ARN of the boundary that a user or a role has.
+/// Returns the ARN of a user's or role's permissions boundary.
 fn boundary_of(entity: &Entity, ctx: &RequestContext<'_>) -> Option<String> {
     let (state, account) = (ctx.state(), ctx.namespace.account);
     let boundary = match entity {
@@ -52,7 +52,7 @@ fn boundary_of(entity: &Entity, ctx: &RequestContext<'_>) -> Option<String> {
     Some(state.policy_arn(boundary?)?.as_ref().to_owned())
 }
 
-/// An identity that is not there goes by the ARN that it would have at the root of all paths.
+/// A nonexistent identity is authorized under the ARN that it would have at the path `/`.
 fn object<'v>(entity: &'v Entity, ctx: &'v RequestContext<'_>) -> Object<'v> {
     let (state, account) = (ctx.state(), ctx.namespace.account);
     let user = |user: &'v state::User| named(user.arn(), &user.tags);
@@ -112,7 +112,7 @@ fn object<'v>(entity: &'v Entity, ctx: &'v RequestContext<'_>) -> Object<'v> {
     }
 }
 
-/// The user, the role or root that a client certificate with that URI authenticates.
+/// Returns the principal that a client certificate URI is bound to.
 fn bound_to<'v>(uri: &Arc<str>, state: &'v State) -> Option<&'v Holder> {
     state.binding(&CertificateName::Uri(uri.clone())).map(|binding| &binding.holder)
 }

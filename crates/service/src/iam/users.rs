@@ -1,4 +1,4 @@
-//! Users.
+//! IAM operations on users.
 
 use state::{Applied, IdentityChange, IdentityRefusal, NewUser};
 use types::{ApiError, Principal, Timestamp};
@@ -19,18 +19,16 @@ use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 use_case! {
-    /// Makes a user.
     CreateUser(CreateUserInput => IdentityRequest<NewUserAsked>) -> CreateUserOutput = create_user;
-    /// Shows a user: the caller, if the request names none.
+    /// Returns a user, by default the caller.
     GetUser(GetUserInput => IdentityRequest<()>) -> GetUserOutput = get_user;
-    /// Lists the users of the account.
     ListUsers(ListUsersInput => IdentityRequest<ListedUnder>) -> ListUsersOutput = list_users;
 }
 
 changes! {
     type Change = IdentityChange;
 
-    /// Gives a user another name or path.
+    /// Changes a user's name or path.
     UpdateUser(UpdateUserInput => IdentityRequest<RenamedUser>) -> () = update_user, change = |request, ctx| {
         let Entity::User(name) = &request.entity else { return Err(no_such("user", "")) };
         let user = user(ctx, name)?;
@@ -39,7 +37,8 @@ changes! {
         may_become(ctx, Action::UpdateUser, &future, &user.tags)?;
         Ok(IdentityChange::UpdateUser { user: user.id, name, path })
     };
-    /// Deletes a user that has no belongings left, such as access keys, policies and groups.
+    /// Deletes a user. Its access keys, policies, group memberships and other dependent resources must be removed
+    /// first.
     DeleteUser(DeleteUserInput => IdentityRequest<()>) -> () = delete_user, change = |request, ctx| {
         id_of(&request.entity, ctx).map(IdentityChange::DeleteUser)
     };

@@ -1,4 +1,4 @@
-//! Aliases.
+//! KMS alias operations.
 
 use state::{Applied, Command, EncryptionKey, KeyRefusal};
 use types::{AliasName, ApiError, ErrorCode, KeyId, Namespace};
@@ -16,7 +16,6 @@ use crate::pipeline::resource_id::{DEFAULT_ALIAS, find, no_alias, of_alias, unna
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
-    /// Gives a key a name that is free.
     CreateAlias(CreateAliasInput => AliasRequest) -> () = shape::create_alias;
 }
 
@@ -38,7 +37,7 @@ impl Write for CreateAlias {
 }
 
 use_case! {
-    /// Gives a name to another key.
+    /// Points an existing alias at another key.
     UpdateAlias(UpdateAliasInput => AliasRequest) -> () = shape::update_alias;
 }
 
@@ -62,7 +61,6 @@ impl Write for UpdateAlias {
 }
 
 use_case! {
-    /// Takes a name away.
     DeleteAlias(DeleteAliasInput => DeleteAliasRequest) -> () = shape::delete_alias;
 }
 
@@ -79,16 +77,12 @@ impl Write for DeleteAlias {
     }
 
     fn refused_by_key(what: KeyRefusal, _: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        // Of all refusals only the one of a reserved name is given here, which names no key.
+        // The only possible rejection here is a reserved alias name, whose message does not name a key.
         refusal(what, KeyId::default(), Self::ACTION, ctx)
     }
 }
 
-/// Returns whether the caller may change the names of the key. AWS asks for that permission on the key as well as on
-/// the alias.
-///
-/// # Errors
-/// AccessDenied.
+/// Checks that the caller may change the key's aliases. AWS requires the permission on both the key and the alias.
 fn may_be_named(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let object = KeyObject::found(key, ctx);
     let arn = object.arn.clone();
@@ -96,7 +90,7 @@ fn may_be_named(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -
 }
 
 use_case! {
-    /// Lists the aliases of the account in the region, or of one key.
+    /// Lists the account's aliases in the region, optionally only those of one key.
     ListAliases(ListAliasesInput => ListAliasesRequest) -> ListAliasesOutput = shape::list_aliases;
 }
 
@@ -136,7 +130,7 @@ impl Read for ListAliases {
     }
 }
 
-/// Puts one more alias into its place in an ordered listing.
+/// Merges one extra alias into a sorted listing.
 fn merged(
     listed: impl Iterator<Item = AliasListEntry>,
     mut more: Option<AliasListEntry>,
@@ -164,7 +158,7 @@ fn place(position: &[u8]) -> Result<AliasName, ApiError> {
     name.ok_or_else(pagination::invalid)
 }
 
-/// Refuses an alias that does not exist. Aliases of the service exist, and cannot be changed.
+/// Checks that the alias exists and is not reserved. AWS managed aliases cannot be changed.
 fn must_be_there(name: &AliasName, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if name.is_reserved() {
         return Err(refusal(KeyRefusal::AliasReserved, KeyId::default(), action, ctx));

@@ -1,5 +1,6 @@
-//! Encryption and decryption with keys. Each operation is a read: the key belongs to a state that has passed the read
-//! barrier.
+//! KMS encryption, decryption and data key generation.
+//!
+//! Each operation is a read: the key comes from a state that has passed the read barrier.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ const NO_KEY_HERE: &str = "The ciphertext refers to a customer master key that d
 const OTHER_KEY: &str = "The key ID in the request does not identify a CMK that can perform this operation.";
 
 use_case! {
-    /// Encrypts a few bytes under a key.
+    /// Encrypts a small plaintext under a key.
     Encrypt(EncryptInput => EncryptRequest) -> EncryptOutput = shape::encrypt;
 }
 
@@ -45,7 +46,7 @@ impl Read for Encrypt {
 }
 
 use_case! {
-    /// Decrypts what a key has encrypted. The ciphertext names the key.
+    /// Decrypts a ciphertext with the key named in its header.
     Decrypt(DecryptInput => DecryptRequest) -> DecryptOutput = shape::decrypt;
 }
 
@@ -64,15 +65,15 @@ impl Read for Decrypt {
 }
 
 use_case! {
-    /// Decrypts a ciphertext and encrypts the plaintext under another key, or under the newest material of the same one.
+    /// Re-encrypts a ciphertext under another key, or under the newest material of the same key.
     ///
-    /// In policies it has two names, and both must be allowed: that of the source on the source's key.
+    /// Requires two permissions: `ReEncryptFrom` on the source key and `ReEncryptTo` on the destination key.
     ReEncrypt(ReEncryptInput => ReEncryptRequest) -> ReEncryptOutput = shape::re_encrypt, action = ReEncryptTo;
 }
 
 impl Read for ReEncrypt {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        // The two keys may be of two accounts.
+        // The two keys may belong to different accounts.
         let home = ctx.at_home();
         let from = home.abroad(Action::ReEncryptFrom, &Source(&request)).unwrap_or(home);
         authorize(&from, Action::ReEncryptFrom, &Source(&request), &mut None)?;
@@ -95,7 +96,7 @@ impl Read for ReEncrypt {
 }
 
 use_case! {
-    /// Makes a data key, and gives it in the clear and encrypted.
+    /// Generates a data key and returns it both in plaintext and encrypted.
     GenerateDataKey(GenerateDataKeyInput => GenerateDataKeyRequest) -> GenerateDataKeyOutput = shape::generate_data_key;
 }
 
@@ -112,7 +113,7 @@ impl Read for GenerateDataKey {
 }
 
 use_case! {
-    /// Makes a data key and gives it encrypted only.
+    /// Generates a data key and returns only its ciphertext.
     GenerateDataKeyWithoutPlaintext(GenerateDataKeyWithoutPlaintextInput => GenerateDataKeyRequest)
         -> GenerateDataKeyWithoutPlaintextOutput = shape::generate_data_key_without_plaintext;
 }
@@ -129,7 +130,6 @@ impl Read for GenerateDataKeyWithoutPlaintext {
 }
 
 use_case! {
-    /// Gives random bytes.
     GenerateRandom(GenerateRandomInput => GenerateRandomRequest) -> GenerateRandomOutput
         = |input, _| shape::generate_random(input);
 }
@@ -140,19 +140,20 @@ impl Read for GenerateRandom {
     }
 }
 
-/// The content of a ciphertext, and the key material that it was encrypted by.
+/// A plaintext, with the key and material version that decrypted it.
 struct Decrypted<'a> {
     key: &'a Arc<EncryptionKey>,
     material: u32,
     plaintext: Plaintext,
 }
 
-/// Decrypts a ciphertext under the key that it names. If the request gives a key, it must be the same one.
+/// Decrypts a ciphertext with the key named in its header. If `given` is set, it must resolve to the same key.
 ///
 /// # Errors
-/// NotFound of the given key; AccessDenied when the ciphertext names one of the caller in another region; IncorrectKey;
-/// what [`must_be_usable`] answers; KeyUnavailable; InvalidCiphertext, without a word about which of key, context and
-/// bytes was wrong.
+/// * `NotFound` if `given` does not exist, or `IncorrectKey` if it is a different key.
+/// * `AccessDenied` if the ciphertext names one of the caller's keys in another region.
+/// * `KeyUnavailable`, or any error from [`must_be_usable`].
+/// * `InvalidCiphertext`, which does not reveal whether the key, the context or the bytes were wrong.
 fn decrypt<'a>(
     given: Option<&KeyTarget>,
     ciphertext: &[u8],
@@ -163,12 +164,12 @@ fn decrypt<'a>(
     let given = given.map(|given| find(given, ctx)).transpose()?;
     let header = BlobHeader::parse(ciphertext).map_err(|_| refused())?;
     let named = ctx.state().encryption_key(&header.key);
-    // A data key that the service has wrapped under its own keys is no ciphertext of this API.
+    // Data keys wrapped under service-managed keys cannot be decrypted through this API.
     let is_here = |key: &&Arc<EncryptionKey>| {
         key.account == header.account && key.is_found_in(&ctx.namespace) && key.manager == KeyManager::Customer
     };
-    // A caller that owns the key in another region has perhaps asked in the wrong one. Other callers are told that
-    // there is no key.
+    // A caller that owns the key in another region may have called the wrong region. Other callers must not learn that
+    // the key exists.
     let is_own =
         |key: &&Arc<EncryptionKey>| key.account == header.account && Some(key.account) == ctx.principal.account();
     let elsewhere = || match named.filter(is_own) {
@@ -188,7 +189,6 @@ fn decrypt<'a>(
     Ok(Decrypted { key, material: header.material, plaintext })
 }
 
-/// A data key.
 struct MadeDataKey<'a> {
     key: &'a Arc<EncryptionKey>,
     material: u32,
@@ -209,7 +209,7 @@ fn data_key<'a>(
     Ok(MadeDataKey { key, material: number, plaintext, ciphertext })
 }
 
-/// Encrypts what has a length that fits into a ciphertext, as the shapes see to.
+/// Encrypts `plaintext`. Request validation has already ensured that it is short enough.
 fn encrypt(material: &KeyMaterial, context: &EncryptionContext, plaintext: &Plaintext) -> Result<Vec<u8>, ApiError> {
     material.encrypt(context, plaintext).map_err(|_| ErrorCode::InternalService.into())
 }
@@ -218,7 +218,7 @@ fn newest(key: &EncryptionKey, ctx: &RequestContext<'_>) -> Result<(u32, Arc<Key
     ctx.vault.usable(key).ok_or(ErrorCode::KeyUnavailable.into())
 }
 
-/// Ends a dry run that would have worked.
+/// Fails with `DryRunOperation` if this is a dry run. Call it once all checks have passed.
 fn not_if_dry(dry_run: bool) -> Result<(), ApiError> {
     if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
 }

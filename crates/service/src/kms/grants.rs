@@ -1,4 +1,6 @@
-//! Grants: permissions to use a key that stand beside its policy. They are kept here and judged where everything is.
+//! KMS grants: permissions to use a key in addition to its key policy.
+//!
+//! This module manages grants. They are evaluated during authorization, together with policies.
 
 use std::collections::BTreeMap;
 use std::iter;
@@ -24,7 +26,6 @@ use crate::pipeline::resource_id::find;
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
 use_case! {
-    /// Gives a principal a grant to use a key.
     CreateGrant(CreateGrantInput => CreateGrantRequest) -> CreateGrantOutput = shape::create_grant;
 }
 
@@ -53,7 +54,7 @@ impl Write for CreateGrant {
 }
 
 use_case! {
-    /// Lists the grants of a key, the oldest first.
+    /// Lists the grants of a key, oldest first.
     ListGrants(ListGrantsInput => ListGrantsRequest) -> ListGrantsOutput = shape::list_grants;
 }
 
@@ -89,8 +90,8 @@ impl Read for ListGrants {
     }
 }
 
-/// A page of grants as answers have them, and the last one of it if there are more behind. Grants with long contexts end
-/// it early.
+/// Converts a page of grants to response entries, and returns the last grant if more follow. Large encryption contexts
+/// can shorten the page.
 fn described<'a>(
     (grants, last): (Vec<&'a Arc<Grant>>, Option<&'a Arc<Grant>>),
     ctx: &RequestContext<'_>,
@@ -103,7 +104,7 @@ fn described<'a>(
 }
 
 use_case! {
-    /// Lists the grants of all keys of the account in the region that a principal may retire.
+    /// Lists the grants that a principal may retire, across the account's keys in the region.
     ListRetirableGrants(ListRetirableGrantsInput => ListRetirableGrantsRequest) -> ListGrantsOutput
         = |input, _| shape::list_retirable_grants(input);
 }
@@ -123,7 +124,6 @@ impl Read for ListRetirableGrants {
 }
 
 use_case! {
-    /// Ends a grant.
     RevokeGrant(RevokeGrantInput => RevokeGrantRequest) -> () = shape::revoke_grant;
 }
 
@@ -146,7 +146,6 @@ impl Write for RevokeGrant {
 }
 
 use_case! {
-    /// Ends a grant that is no longer needed.
     RetireGrant(RetireGrantInput => RetireGrantRequest) -> () = shape::retire_grant;
 }
 
@@ -170,7 +169,7 @@ impl Write for RetireGrant {
     }
 }
 
-/// The grant that a request to retire one names, if it is there.
+/// Resolves the grant named by a `RetireGrant` request. Fails if it does not exist.
 fn retired(request: &RetireGrantRequest, ctx: &RequestContext<'_>) -> Result<(KeyId, GrantId), ApiError> {
     let (key, grant) = match &request.grant {
         RetiredGrant::Token(token) => pagination::grant_of_token(ctx, token).ok_or_else(no_such_token)?,
@@ -180,17 +179,18 @@ fn retired(request: &RetireGrantRequest, ctx: &RequestContext<'_>) -> Result<(Ke
     Ok((key, grant))
 }
 
-/// The grant that a request to retire names, for the decision on that request.
+/// Returns the grant named by a `RetireGrant` request, which is needed to authorize that request.
 pub(crate) fn retired_grant<'a>(request: &RetireGrantRequest, ctx: &'a RequestContext<'_>) -> Option<&'a Arc<Grant>> {
     let (key, grant) = retired(request, ctx).ok()?;
     ctx.state().grant(&key, &grant)
 }
 
-/// Refuses a user or a role of the caller's account that is not there: a grant would be of no use to it, nor to one
-/// that gets the name later. Who there is in other accounts is not told.
+/// Rejects a user or role in the caller's account that does not exist, since the grant would not apply even to a
+/// principal created later under that name. Principals in other accounts are not checked, to avoid revealing whether
+/// they exist.
 ///
 /// # Errors
-/// InvalidArn, which AWS answers until it knows of a principal that is new.
+/// `InvalidArn`, which AWS also returns until a new principal has propagated.
 fn must_be_there(principal: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let mut parts = principal.splitn(6, ':').skip(4);
     let (account, name) = (parts.next().and_then(|account| account.parse().ok()), parts.next().unwrap_or_default());
@@ -201,7 +201,7 @@ fn must_be_there(principal: &str, ctx: &RequestContext<'_>) -> Result<(), ApiErr
     Err(ApiError::new(ErrorCode::InvalidArn, format!("ARN does not refer to a valid principal: {principal}")))
 }
 
-/// Ends a dry run that would have worked.
+/// Fails with `DryRunOperation` if this is a dry run. Call it once all checks have passed.
 fn not_if_dry(dry_run: bool) -> Result<(), ApiError> {
     if dry_run { Err(ErrorCode::DryRunOperation.into()) } else { Ok(()) }
 }

@@ -1,4 +1,4 @@
-//! The life of keys: how they are made, when they may be used, and their end.
+//! KMS key lifecycle: creating, describing, enabling, disabling and deleting keys.
 
 use key_service::KeyMaterial;
 use state::{Applied, Command, EncryptionKey, KeyChange, KeyManager, KeyRefusal, KeyState};
@@ -24,7 +24,6 @@ use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 const PENDING_DELETION: &str = "PendingDeletion";
 
 use_case! {
-    /// Makes a key.
     CreateKey(CreateKeyInput => CreateKeyRequest) -> CreateKeyOutput = |input, _| shape::create_key(input);
 }
 
@@ -67,15 +66,13 @@ impl Write for CreateKey {
     }
 
     fn refused_by_key(what: KeyRefusal, _: &Self::Request, ctx: &RequestContext<'_>) -> ApiError {
-        // None of the refusals of a new key names it.
+        // Rejections of a new key never name the key.
         refusal(what, KeyId::default(), Self::ACTION, ctx)
     }
 }
 
 use_case! {
-    /// Shows a key.
-    ///
-    /// It is never relaxed, as nothing about keys is.
+    /// Returns a key's metadata. Like all KMS reads, it never uses relaxed consistency.
     DescribeKey(DescribeKeyInput => KeyRequest) -> DescribeKeyOutput = shape::describe_key;
 }
 
@@ -89,17 +86,14 @@ impl Read for DescribeKey {
 changes! {
     type Change = KeyChange;
 
-    /// Lets a key be used again.
     EnableKey(EnableKeyInput => KeyRequest) -> () = shape::enable_key, change = |_, _| Ok(KeyChange::Enable);
-    /// Lets a key be used no more, until it is enabled again.
     DisableKey(DisableKeyInput => KeyRequest) -> () = shape::disable_key, change = |_, _| Ok(KeyChange::Disable);
-    /// Describes a key anew.
     UpdateKeyDescription(UpdateKeyDescriptionInput => UpdateKeyDescriptionRequest) -> ()
         = shape::update_key_description, change = |request, _| Ok(KeyChange::Description(request.description.clone()));
 }
 
 use_case! {
-    /// Has a key deleted after a waiting period, in which it is not used.
+    /// Schedules a key for deletion. The key cannot be used during the waiting period.
     ScheduleKeyDeletion(ScheduleKeyDeletionInput => ScheduleKeyDeletionRequest) -> ScheduleKeyDeletionOutput
         = shape::schedule_key_deletion;
 }
@@ -126,7 +120,7 @@ impl Write for ScheduleKeyDeletion {
 }
 
 use_case! {
-    /// Has a key that was to be deleted stay. It is disabled then.
+    /// Cancels a scheduled deletion and leaves the key disabled.
     CancelKeyDeletion(CancelKeyDeletionInput => KeyRequest) -> CancelKeyDeletionOutput = shape::cancel_key_deletion;
 }
 

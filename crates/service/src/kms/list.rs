@@ -1,4 +1,4 @@
-//! Listings of keys, and of what a key has several of.
+//! KMS list operations for keys, key policies, rotations and tags.
 
 use state::EncryptionKey;
 use types::{ApiError, KeyId, Namespace};
@@ -18,7 +18,7 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;
 use crate::pipeline::{Read, RequestContext};
 
-/// A page of what is listed, and the last entry of it if there are more behind.
+/// Returns one page of `entries`, and its last entry if more follow.
 pub(super) fn page<T: Clone>(entries: impl Iterator<Item = T>, limit: usize) -> (Vec<T>, Option<T>) {
     let mut entries = entries.peekable();
     let page: Vec<T> = entries.by_ref().take(limit).collect();
@@ -27,7 +27,7 @@ pub(super) fn page<T: Clone>(entries: impl Iterator<Item = T>, limit: usize) -> 
 }
 
 use_case! {
-    /// Lists the keys of the account in the region.
+    /// Lists the account's keys in the region.
     ListKeys(ListKeysInput => ListKeysRequest) -> ListKeysOutput = |input, _| shape::list_keys(input);
 }
 
@@ -41,7 +41,7 @@ impl Read for ListKeys {
             }
             None => None,
         };
-        // Nothing is shared with an account by others.
+        // Keys that other accounts share with this one are never listed.
         let keys = ctx.state().keys_in(&ctx.namespace, after.as_ref()).filter(|_| request.own);
         let (keys, last) = page(keys, request.page.limit);
         let entry =
@@ -54,7 +54,7 @@ impl Read for ListKeys {
 }
 
 use_case! {
-    /// Lists the names of a key's policies, of which there is one.
+    /// Lists a key's policy names. There is always exactly one.
     ListKeyPolicies(ListKeyPoliciesInput => ListKeyPoliciesRequest) -> ListKeyPoliciesOutput = shape::list_key_policies;
 }
 
@@ -62,7 +62,7 @@ impl Read for ListKeyPolicies {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         find(&request.key, ctx)?;
         if request.page.marker.is_some() {
-            // No listing is longer than a page, so no marker was ever given.
+            // The result always fits on one page, so no marker is ever issued.
             return Err(pagination::invalid());
         }
         Ok(ListKeyPoliciesOutput { policy_names: vec![DEFAULT_NAME] })
@@ -70,7 +70,7 @@ impl Read for ListKeyPolicies {
 }
 
 use_case! {
-    /// Lists the rotations of a key, the oldest first.
+    /// Lists the rotations of a key, oldest first.
     ListKeyRotations(ListKeyRotationsInput => ListKeyRotationsRequest) -> ListKeyRotationsOutput
         = shape::list_key_rotations;
 }
@@ -109,7 +109,6 @@ fn rotation(key: &EncryptionKey, number: u32, namespace: &Namespace) -> Rotation
 }
 
 use_case! {
-    /// Lists the tags of a key.
     ListResourceTags(ListResourceTagsInput => ListResourceTagsRequest) -> ListResourceTagsOutput
         = shape::list_resource_tags;
 }
@@ -118,7 +117,7 @@ impl Read for ListResourceTags {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let key = find(&request.key, ctx)?;
         let of = [&key.id.0[..]];
-        // The tags are in the order of their keys. So a page can begin after a tag that is gone.
+        // Tags are sorted by key, so a page can resume after a tag that has since been removed.
         let after = match &request.page.marker {
             Some(marker) => Some(pagination::open(ctx, Listing::Tags, &of, marker)?),
             None => None,

@@ -1,9 +1,9 @@
-//! The check that a key policy does not lock out its author.
+//! The lockout safety check for key policies.
 //!
-//! The policy of a key is the root of authority over it: an action that it does not allow is allowed to nobody, the
-//! root of the account included. So a policy under which its author could not call PutKeyPolicy again is refused.
-//! Conditions are not evaluated, since nobody knows what they come to later: a statement with one counts neither as an
-//! Allow nor as a Deny.
+//! A key policy is the root of authority over its key: an action that it does not allow is denied to everyone,
+//! including the account root. A policy is therefore rejected if its author could not call `PutKeyPolicy` again under
+//! it. Conditions are not evaluated, because their future values are unknown: a conditional statement counts as neither
+//! an Allow nor a Deny.
 
 use policy::{
     ActionPattern, Actions, Effect, Policy, PrincipalPattern, Principals, ResourcePattern, Resources, Statement,
@@ -13,12 +13,11 @@ use types::{ApiError, ErrorCode, Principal};
 const LOCKS_OUT: &str = "The new key policy will not allow you to update the key policy in the future.";
 const NEEDED: (&str, &str) = ("kms", "PutKeyPolicy");
 
-/// Refuses a policy under which `principal` could not call PutKeyPolicy on the key of that ARN.
-///
-/// What a condition comes to in the future is not known: an Allow with one does not count, and neither does a Deny.
+/// Rejects a policy under which `principal` could not call `PutKeyPolicy` on `key_arn`. Conditional statements are
+/// ignored.
 ///
 /// # Errors
-/// MalformedPolicyDocument, as AWS has it.
+/// `MalformedPolicyDocument`, as in AWS.
 pub(super) fn must_not_lock_out(policy: &Policy, key_arn: &str, principal: &Principal) -> Result<(), ApiError> {
     let says = |effect| {
         let concerned = |statement: &&Statement| concerns(statement, key_arn, principal);
@@ -47,7 +46,7 @@ fn concerns(statement: &Statement, key_arn: &str, principal: &Principal) -> bool
         pattern.service.as_deref().is_none_or(|known| known == service)
             && matches(&pattern.name.to_ascii_lowercase(), &name.to_ascii_lowercase())
     };
-    // A variable stands for what is not known here: it matches nothing.
+    // Policy variables cannot be resolved here, so they match nothing.
     let on = |pattern: &ResourcePattern| pattern.text == "*" || matches(&pattern.text, key_arn);
     let principals = match &statement.principals {
         Some(Principals::Are(patterns)) => patterns.iter().any(by),
@@ -66,7 +65,7 @@ fn concerns(statement: &Statement, key_arn: &str, principal: &Principal) -> bool
     principals && actions && resources && statement.conditions.is_empty()
 }
 
-/// Returns whether a text fits a pattern of `*` and `?`. It takes no longer than the product of the lengths.
+/// Matches `text` against a pattern with `*` and `?` wildcards, in time bounded by the product of their lengths.
 fn matches(pattern: &str, text: &str) -> bool {
     let (pattern, text) = (pattern.as_bytes(), text.as_bytes());
     let (mut at, mut read) = (0, 0);

@@ -1,12 +1,12 @@
-//! The leader's own work on keys: rotations that are due, the rewrap that follows each of them, and missing wraps of
-//! replicas.
+//! The leader's background work on keys: automatic rotation, the data key rewrap that follows each rotation, and
+//! missing data key wraps for replica secrets.
 //!
-//! A rewrap is a row of small commands that the leader plans on the state. Its progress is a record of the state, and
-//! so is everything that is due; nothing that matters is kept between two turns. So a new leader goes on where the last
-//! one stopped. A step that was planned on a state that has changed is a Conflict and is planned again, so a step that
-//! two leaders propose is taken once.
+//! A rewrap is a sequence of small commands that the leader plans from the replicated state. Its progress and all
+//! pending work are in that state, and nothing essential is kept in memory between turns, so a new leader resumes where
+//! the previous one stopped. A step planned on stale state fails with `Conflict` and is planned again, so a step
+//! proposed by two leaders is applied once.
 //!
-//! Every node drops the opened material of a key as soon as the key may not be used any more.
+//! Every node evicts a key's decrypted material as soon as the key becomes unusable.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -25,28 +25,27 @@ use crate::pipeline::replicated::Replicated;
 use crate::pipeline::vault::{Unopened, Vault, Wrapped};
 use crate::secrets::{DateOrders, missing_wraps};
 
-/// Pause between two looks of the leader for work, and the longest pause after failures.
+/// Interval at which an idle leader checks for work, and the maximum backoff after failures.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// From one step to the next while there is: with [`limits::REWRAPS_PER_COMMAND`] it bounds how much of the log and of
-/// the processors a rewrap takes.
+/// Delay between consecutive steps. Together with [`limits::REWRAPS_PER_COMMAND`], it bounds the log bandwidth and CPU
+/// that a rewrap uses.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Secrets that one step of a rewrap looks at.
+/// Maximum number of secrets that one rewrap step scans.
 const SECRETS_PER_STEP: usize = limits::LIST_SCAN_ENTRIES;
-/// Replicas without wraps that one turn looks at. Replicas whose keys cannot be used stay among them.
+/// Maximum number of replicas with missing wraps that one turn scans. Replicas whose keys are unusable stay in that
+/// set.
 const REPLICAS_PER_TURN: usize = 256;
 
-/// The result of a turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// A step was taken.
+    /// A step was applied.
     Step,
-    /// There was nothing to do.
     Nothing,
-    /// A step was not taken: the state has changed meanwhile, or there is no quorum.
+    /// The step failed because the state changed or there is no quorum.
     Failed,
 }
 
-/// Works until the service is gone, whenever this node leads.
+/// Runs the leader's key maintenance and every node's cache eviction until the service is dropped.
 pub(crate) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     tokio::join!(lead(pipeline.clone()), forget(pipeline));
 }
@@ -71,8 +70,8 @@ fn pause_after(turn: Turn, before: Duration) -> Duration {
     }
 }
 
-/// Drops opened material, and secrets of access keys, when a change of keys has been applied, and again after the time
-/// of a request: one that goes on upon an older state may have opened it once more.
+/// Evicts decrypted key material and access key secrets after each key change. Repeats after the request deadline,
+/// because an in-flight request on an older state may have cached them again.
 async fn forget(pipeline: Weak<Pipeline<Replica>>) {
     let Some(mut changes) = pipeline.upgrade().map(|pipeline| pipeline.replicated.access_changes()) else { return };
     loop {
@@ -87,23 +86,22 @@ async fn forget(pipeline: Weak<Pipeline<Replica>>) {
     }
 }
 
-/// The memory between two turns, so that replicas that have to wait do not stand in the way of others.
+/// State carried between turns, so that blocked replicas do not starve others.
 #[derive(Debug, Default)]
 pub(crate) struct Work {
     next_replica: SecretUid,
-    /// The key whose data keys this leader wraps anew.
+    /// The key whose data keys this leader is rewrapping.
     rewraps: Option<KeyId>,
 }
 
 impl Work {
-    /// The turn of a node that does not lead.
+    /// Takes a turn on a node that is not the leader.
     const fn rest(&mut self) -> Turn {
         self.rewraps = None;
         Turn::Nothing
     }
 
-    /// Takes one step, if one is due. The step is planned off the runtime's threads, since it opens and wraps hundreds
-    /// of keys.
+    /// Takes one step if any is due. Planning runs on a blocking thread because it unwraps and wraps hundreds of keys.
     async fn turn(&mut self, pipeline: &Arc<Pipeline<Replica>>) -> Turn {
         let published = pipeline.replicated.local_state();
         let (first, planner, planned_on) = (self.next_replica, pipeline.clone(), published.clone());
@@ -112,7 +110,7 @@ impl Work {
         self.take(planned, &published, pipeline.as_ref()).await
     }
 
-    /// Takes a turn as [`Self::turn`] does, and plans it on the calling thread.
+    /// Like [`Self::turn`], but plans on the calling thread.
     #[cfg(test)]
     pub(crate) async fn turn_here<R: Replicated>(&mut self, pipeline: &Pipeline<R>) -> Turn {
         let published = pipeline.replicated.local_state();
@@ -155,7 +153,7 @@ impl Work {
 }
 
 impl Work {
-    /// Tells operators of the first step that this leader has taken of a rewrap, and of the last one.
+    /// Logs this leader's first step of a rewrap, and the rewrap's completion.
     fn note(&mut self, key: &KeyId, state: &State) {
         let Some(job) = state.encryption_key(key).and_then(|key| state.rewrap_job(key)) else { return };
         let RewrapJob { material, secrets, rewrapped, failed, .. } = **job;
@@ -168,10 +166,9 @@ impl Work {
     }
 }
 
-/// The next piece of work.
 struct Planned {
     command: Option<Command>,
-    /// The replica at which the next look begins.
+    /// The replica at which the next scan starts.
     next_replica: SecretUid,
 }
 
@@ -183,7 +180,7 @@ fn plan(state: &State, now: Timestamp, vault: &Vault, barrier: &Barrier, first: 
     }
 }
 
-/// The first rotation whose time has come.
+/// Plans the first automatic rotation that is due.
 fn due_rotation(state: &State, now: Timestamp, barrier: &Barrier) -> Option<Command> {
     let can_rotate = |key: &&Arc<EncryptionKey>| key.material.len() < limits::MATERIALS_PER_KEY;
     let mut due = state.rotations_due(now).filter_map(|id| state.encryption_key(&id)).filter(can_rotate);
@@ -192,7 +189,7 @@ fn due_rotation(state: &State, now: Timestamp, barrier: &Barrier) -> Option<Comm
     Some(Command::ChangeKey(ChangeKey { key: key.id, change }))
 }
 
-/// The wraps of the first replica, from a number on, that lacks some which can be made now.
+/// Plans the missing wraps of the first replica, starting at `first`, whose wraps can be created now.
 fn next_wraps(state: &State, vault: &Vault, first: SecretUid) -> Planned {
     for (looked_at, replica) in state.replicas_without_wraps(first).enumerate() {
         if looked_at >= REPLICAS_PER_TURN {
@@ -205,7 +202,7 @@ fn next_wraps(state: &State, vault: &Vault, first: SecretUid) -> Planned {
     Planned { command: None, next_replica: SecretUid(0) }
 }
 
-/// The next step of the first rewrap that can go on. That of a disabled key waits.
+/// Plans the next step of the first rewrap that can proceed. A disabled key's rewrap waits.
 fn next_rewrap(state: &State, vault: &Vault) -> Option<Command> {
     state.rewrap_jobs().filter(|job| job.finished.is_none()).find_map(|job| {
         let key = state.encryption_key(&job.key).filter(|key| key.newest_material() == job.material)?;
@@ -220,7 +217,7 @@ fn step(state: &State, vault: &Vault, job: &RewrapJob, key: &EncryptionKey) -> R
     let (mut tried, mut first_failure) = (0, None);
     for (looked_at, secret) in state.secrets_from(job.cursor).enumerate() {
         let older = under_older(state, secret, to);
-        // A single secret may pass the bound: its versions in every region are rewrapped together.
+        // A single secret may exceed the limit, because its versions in all regions are rewrapped together.
         let is_full = tried > 0 && tried + older.len() > limits::REWRAPS_PER_COMMAND;
         if looked_at >= SECRETS_PER_STEP || is_full {
             step.next = Some(secret.uid);
@@ -241,29 +238,29 @@ fn step(state: &State, vault: &Vault, job: &RewrapJob, key: &EncryptionKey) -> R
             }
         }
     }
-    // One line a step, however many there are; the job counts them.
+    // Log only the first failure of each step. The job counts all of them.
     if let Some((by, unopened)) = first_failure {
         Unopened::log(&unopened, by);
     }
     step
 }
 
-/// A version whose data key is under older material.
+/// A secret version whose data key is wrapped under old key material.
 struct Older<'a> {
-    /// The secret or the replica.
+    /// The primary secret or one of its replicas.
     secret: SecretUid,
     part: u64,
     wrapped: Wrapped<'a>,
 }
 
-/// The data keys that are under older material of a key, of a secret and each of its replicas.
+/// Returns the data keys of a secret and its replicas that are wrapped under material older than `to`.
 fn under_older<'a>(state: &'a State, primary: &'a Secret, to: KeyVersion) -> Vec<Older<'a>> {
     let replicas = state.replicas_shown(primary).map(AsRef::as_ref);
     let of_one = |secret: &'a Secret| {
         let older = move |entry: &'a VersionEntry| {
             let version = entry.version.as_ref();
             let wrap = state.used_wrap(secret, version)?;
-            // A borrowed wrap of a replica is the primary's.
+            // A replica's borrowed wrap belongs to the primary.
             let is_own = secret.uid == primary.uid || !wrap.is_borrowed;
             let is_older = wrap.by.key == to.key && wrap.by.material < to.material;
             (is_own && is_older).then(|| Older {

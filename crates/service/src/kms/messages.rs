@@ -1,7 +1,7 @@
-//! Requests and answers of the API of keys, in the words of AWS and in no protocol.
+//! Protocol-independent request and response types of the KMS API, using AWS's names.
 //!
-//! The operations that have no `...Output` answer nothing, as an empty body. `KeyId` in an answer is the key's ARN
-//! where AWS gives the ARN.
+//! Operations without an `...Output` type return an empty body. `KeyId` in a response is the key's ARN wherever AWS
+//! returns the ARN.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,16 +10,12 @@ pub use api::keys::*;
 use api::{Entries, Value, answers};
 use types::{AccountId, Plaintext, Tag, Timestamp};
 
-/// Description of a key, as CreateKey and DescribeKey give it.
+/// A key's metadata, as returned by CreateKey and DescribeKey.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyMetadata {
-    /// AWSAccountId.
     pub account: AccountId,
-    /// Id.
     pub key_id: String,
-    /// ARN.
     pub arn: String,
-    /// Time of its creation.
     pub creation_date: Timestamp,
     /// True if the state is `Enabled`.
     pub enabled: bool,
@@ -29,15 +25,15 @@ pub struct KeyMetadata {
     pub key_usage: &'static str,
     /// `Enabled`, `Disabled` or `PendingDeletion`.
     pub key_state: &'static str,
-    /// The end of the waiting period, of a key pending deletion.
+    /// The end of the waiting period, if the key is pending deletion.
     pub deletion_date: Option<Timestamp>,
-    /// As AWS shows it: of multi-Region keys alone, so never set.
+    /// Never set: AWS returns it only for multi-Region keys.
     pub pending_deletion_window_in_days: Option<u16>,
     /// `AWS_KMS`.
     pub origin: &'static str,
     /// `CUSTOMER` or `AWS`.
     pub key_manager: &'static str,
-    /// `SYMMETRIC_DEFAULT`; CustomerMasterKeySpec is the same.
+    /// `SYMMETRIC_DEFAULT`. Also returned as `CustomerMasterKeySpec`.
     pub key_spec: &'static str,
     /// `SYMMETRIC_DEFAULT`.
     pub encryption_algorithms: Vec<&'static str>,
@@ -47,63 +43,46 @@ pub struct KeyMetadata {
     pub current_key_material_id: Option<String>,
 }
 
-/// CreateKey's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateKeyOutput {
-    /// The new key.
     pub key_metadata: KeyMetadata,
 }
 
-/// DescribeKey's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribeKeyOutput {
-    /// The key.
     pub key_metadata: KeyMetadata,
 }
 
-/// One key in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyListEntry {
-    /// Id.
     pub key_id: String,
-    /// ARN.
     pub key_arn: String,
 }
 
-/// ListKeys' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListKeysOutput {
-    /// One page.
     pub keys: Vec<KeyListEntry>,
-    /// Marker of the next page; absent on the last one, as `Truncated` is false there.
+    /// `None` on the last page, where `Truncated` is false.
     pub next_marker: Option<String>,
 }
 
-/// One alias in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AliasListEntry {
-    /// Name, with `alias/`.
+    /// Includes the `alias/` prefix.
     pub alias_name: String,
-    /// ARN.
     pub alias_arn: String,
-    /// The id of the key.
     pub target_key_id: String,
-    /// Time of its creation.
     pub creation_date: Timestamp,
-    /// Time when it last got a key.
+    /// When the alias was last pointed at a key.
     pub last_updated_date: Timestamp,
 }
 
-/// ListAliases' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListAliasesOutput {
-    /// One page.
     pub aliases: Vec<AliasListEntry>,
-    /// Marker of the next page; absent on the last one, as `Truncated` is false there.
     pub next_marker: Option<String>,
 }
 
-/// ScheduleKeyDeletion's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScheduleKeyDeletionOutput {
     /// The key's ARN.
@@ -112,64 +91,56 @@ pub struct ScheduleKeyDeletionOutput {
     pub deletion_date: Timestamp,
     /// `PendingDeletion`.
     pub key_state: &'static str,
-    /// Length of the waiting period.
     pub pending_window_in_days: u16,
 }
 
-/// CancelKeyDeletion's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CancelKeyDeletionOutput {
     /// The key's ARN.
     pub key_id: String,
 }
 
-/// GetKeyRotationStatus' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetKeyRotationStatusOutput {
-    /// True if the key rotates by itself.
+    /// True if automatic rotation is enabled.
     pub key_rotation_enabled: bool,
     /// The key's ARN.
     pub key_id: String,
-    /// Only if it rotates by itself.
+    /// Set only if automatic rotation is enabled.
     pub rotation_period_in_days: Option<u16>,
-    /// Time of the next rotation. Only if it rotates by itself.
+    /// Set only if automatic rotation is enabled.
     pub next_rotation_date: Option<Timestamp>,
-    /// While one is under way, which none ever is: a rotation is one command.
+    /// Never set: a rotation is a single command, so it is never observed in progress.
     pub on_demand_rotation_start_date: Option<Timestamp>,
 }
 
-/// RotateKeyOnDemand's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotateKeyOnDemandOutput {
     /// The key's ARN.
     pub key_id: String,
 }
 
-/// One rotation of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationsListEntry {
     /// The key's ARN.
     pub key_id: String,
     /// 64 hexadecimal digits.
     pub key_material_id: String,
-    /// `CURRENT` or `NON_CURRENT`; told with `ALL_KEY_MATERIAL`.
+    /// `CURRENT` or `NON_CURRENT`. Set only for `ALL_KEY_MATERIAL` requests.
     pub key_material_state: Option<&'static str>,
-    /// Absent for the first material.
+    /// `None` for the initial key material.
     pub rotation_date: Option<Timestamp>,
     /// `AUTOMATIC` or `ON_DEMAND`.
     pub rotation_type: Option<&'static str>,
 }
 
-/// ListKeyRotations' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListKeyRotationsOutput {
-    /// One page, the oldest first.
+    /// Oldest first.
     pub rotations: Vec<RotationsListEntry>,
-    /// Marker of the next page; absent on the last one, as `Truncated` is false there.
     pub next_marker: Option<String>,
 }
 
-/// Encrypt's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncryptOutput {
     /// At most 6,144 bytes.
@@ -180,12 +151,10 @@ pub struct EncryptOutput {
     pub encryption_algorithm: &'static str,
 }
 
-/// Decrypt's answer.
 #[derive(Debug)]
 pub struct DecryptOutput {
     /// The key's ARN.
     pub key_id: String,
-    /// Decrypted bytes.
     pub plaintext: Plaintext,
     /// `SYMMETRIC_DEFAULT`.
     pub encryption_algorithm: &'static str,
@@ -193,14 +162,13 @@ pub struct DecryptOutput {
     pub key_material_id: String,
 }
 
-/// ReEncrypt's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReEncryptOutput {
     /// At most 6,144 bytes.
     pub ciphertext_blob: Vec<u8>,
-    /// The ARN of the key it was encrypted with.
+    /// The ARN of the source key.
     pub source_key_id: String,
-    /// The ARN of the key it is encrypted with.
+    /// The ARN of the destination key.
     pub key_id: String,
     /// `SYMMETRIC_DEFAULT`.
     pub source_encryption_algorithm: &'static str,
@@ -212,12 +180,10 @@ pub struct ReEncryptOutput {
     pub destination_key_material_id: String,
 }
 
-/// GenerateDataKey's answer.
 #[derive(Debug)]
 pub struct GenerateDataKeyOutput {
     /// At most 6,144 bytes.
     pub ciphertext_blob: Vec<u8>,
-    /// The data key.
     pub plaintext: Plaintext,
     /// The key's ARN.
     pub key_id: String,
@@ -225,7 +191,6 @@ pub struct GenerateDataKeyOutput {
     pub key_material_id: String,
 }
 
-/// GenerateDataKeyWithoutPlaintext's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GenerateDataKeyWithoutPlaintextOutput {
     /// At most 6,144 bytes.
@@ -236,89 +201,74 @@ pub struct GenerateDataKeyWithoutPlaintextOutput {
     pub key_material_id: String,
 }
 
-/// GenerateRandom's answer.
 #[derive(Debug)]
 pub struct GenerateRandomOutput {
-    /// Random bytes.
     pub plaintext: Plaintext,
 }
 
-/// GetKeyPolicy's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetKeyPolicyOutput {
-    /// The document as it was put.
+    /// The policy, exactly as submitted.
     pub policy: String,
     /// `default`.
     pub policy_name: &'static str,
 }
 
-/// ListKeyPolicies' answer. It is never truncated.
+/// Never truncated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListKeyPoliciesOutput {
     /// `default`.
     pub policy_names: Vec<&'static str>,
 }
 
-/// CreateGrant's answer.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CreateGrantOutput {
-    /// Stands for the grant in RetireGrant; nothing waits for it to be used.
+    /// Identifies the grant in RetireGrant. The grant takes effect without it.
     pub grant_token: String,
     /// 64 hexadecimal digits.
     pub grant_id: String,
 }
 
-/// Conditions of a grant on the encryption context.
+/// A grant's constraints on the encryption context.
 #[derive(Clone, PartialEq, Eq)]
 pub struct GrantConstraints {
-    /// Pairs that it must have.
+    /// Pairs that the encryption context must include.
     pub encryption_context_subset: Option<BTreeMap<String, String>>,
-    /// Pairs that it must consist of.
+    /// Pairs that the encryption context must match exactly.
     pub encryption_context_equals: Option<BTreeMap<String, String>>,
 }
 
-/// One grant in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GrantListEntry {
     /// The key's ARN.
     pub key_id: String,
     /// 64 hexadecimal digits.
     pub grant_id: String,
-    /// The name it was given.
     pub name: Option<String>,
-    /// Time of its creation.
     pub creation_date: Timestamp,
-    /// Principal that is allowed.
     pub grantee_principal: String,
-    /// Principal that may retire it.
     pub retiring_principal: Option<String>,
-    /// The ARN of the root principal of the account that it was made in.
+    /// The root ARN of the account in which the grant was created.
     pub issuing_account: String,
-    /// Operations that are allowed.
     pub operations: Vec<String>,
-    /// Of the encryption context.
     pub constraints: Option<GrantConstraints>,
 }
 
-/// The answer of ListGrants and of ListRetirableGrants.
+/// The response of ListGrants and ListRetirableGrants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListGrantsOutput {
-    /// One page.
     pub grants: Vec<GrantListEntry>,
-    /// Marker of the next page; absent on the last one, as `Truncated` is false there.
     pub next_marker: Option<String>,
 }
 
-/// ListResourceTags' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListResourceTagsOutput {
-    /// One page.
     pub tags: Vec<Tag>,
-    /// Marker of the next page; absent on the last one, as `Truncated` is false there.
     pub next_marker: Option<String>,
 }
 
-/// Prints neither encryption contexts, which are for records alone, nor grant tokens, which permit.
+/// `Debug` output omits grant tokens, which confer permissions, and encryption contexts, which belong only in audit
+/// records.
 impl fmt::Debug for CreateGrantOutput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CreateGrantOutput").field("grant_id", &self.grant_id).finish_non_exhaustive()
@@ -331,7 +281,7 @@ impl fmt::Debug for GrantConstraints {
     }
 }
 
-/// A tag as KMS spells it.
+/// A tag in the KMS wire format.
 struct KeyTag<'a>(&'a Tag);
 
 answers! {

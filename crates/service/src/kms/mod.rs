@@ -1,8 +1,8 @@
-//! The operations on keys. They check in AWS's order: existence, state, the rest.
+//! KMS operations. Checks run in the same order as in AWS: key existence, key state, then everything else.
 //!
-//! `apply` alone refuses changes of a key, since it knows the table of key states (`state/src/kms/lifecycle.rs`); this
-//! module puts the refusals into the words of the operation. The use of a key is refused here, on a state that has
-//! passed the read barrier. So no node uses a key after its disabling was acknowledged.
+//! Only `apply` rejects changes to a key, because it owns the key state table; this module translates those rejections
+//! into API errors. Use of a key is checked here, against a state that has passed the read barrier, so no node uses a
+//! key after `DisableKey` has been acknowledged.
 
 mod aliases;
 mod crypto;
@@ -43,13 +43,14 @@ pub(crate) use policies::{GetKeyPolicy, PutKeyPolicy};
 pub(crate) use rotation::{DisableKeyRotation, EnableKeyRotation, GetKeyRotationStatus, RotateKeyOnDemand};
 pub(crate) use tags::{TagKey, UntagKey};
 
-/// The key spec of all keys.
+/// The only supported key spec.
 const SYMMETRIC_DEFAULT: &str = "SYMMETRIC_DEFAULT";
 
-/// The key that a request names, if it may be used.
+/// Resolves a key and checks that it can be used.
 ///
 /// # Errors
-/// NotFound, Disabled, KmsInvalidState; AccessDenied for the service's own, which are used through it alone.
+/// `NotFound`, `Disabled` or `KmsInvalidState`. `AccessDenied` for service-managed keys, which callers cannot use
+/// directly.
 fn usable<'a>(
     target: &KeyTarget,
     action: Action,
@@ -60,7 +61,7 @@ fn usable<'a>(
     Ok(key)
 }
 
-/// As [`usable`], for a key that was found otherwise.
+/// Like [`usable`], for a key that is already resolved.
 fn must_be_usable(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if key.manager == KeyManager::Service {
         return Err(of_the_service(key.id, action, ctx));
@@ -72,7 +73,7 @@ fn must_be_usable(key: &EncryptionKey, action: Action, ctx: &RequestContext<'_>)
     }
 }
 
-/// The refusal of a change of a key, in AWS's words.
+/// Converts a rejected key change into AWS's error.
 fn refusal(refusal: KeyRefusal, key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
     let arn = key_arn(&ctx.namespace, key);
     match refusal {
@@ -97,7 +98,7 @@ fn refusal(refusal: KeyRefusal, key: KeyId, action: Action, ctx: &RequestContext
     }
 }
 
-/// The error for a refused change of the key that a request names.
+/// Converts a rejected change to `target` into an API error.
 fn refusal_of(what: KeyRefusal, target: &KeyTarget, action: Action, ctx: &RequestContext<'_>) -> ApiError {
     match find(target, ctx) {
         Ok(key) => refusal(what, key.id, action, ctx),
@@ -109,7 +110,7 @@ fn limit(message: &'static str) -> ApiError {
     ApiError::new(ErrorCode::LimitExceeded, message)
 }
 
-/// No caller changes the service's own keys. They are used through the service alone.
+/// Returns the error for an attempt to change or directly use a service-managed key.
 fn of_the_service(key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiError {
     let (principal, arn) = (&ctx.principal, key_arn(&ctx.namespace, key));
     let action = action.name();
@@ -120,7 +121,7 @@ fn of_the_service(key: KeyId, action: Action, ctx: &RequestContext<'_>) -> ApiEr
     ApiError::new(ErrorCode::AccessDenied, message)
 }
 
-/// The name of a material that answers give it: 64 hexadecimal digits.
+/// Returns the `KeyMaterialId` used in responses: 64 hexadecimal digits.
 fn material_id(key: KeyId, number: u32) -> String {
     use std::fmt::Write as _;
     let mut id = String::with_capacity(64);
@@ -131,7 +132,6 @@ fn material_id(key: KeyId, number: u32) -> String {
     id
 }
 
-/// The ARN of the key in the account and region of the request.
 fn arn_of(key: KeyId, namespace: &Namespace) -> String {
     key_arn(namespace, key)
 }
@@ -140,7 +140,6 @@ fn arn_of_alias(name: &AliasName, namespace: &Namespace) -> String {
     alias_arn(namespace, name)
 }
 
-/// Proposes a change of a key.
 fn change<T>(key: &EncryptionKey, change: KeyChange) -> Plan<T> {
     Plan::Propose(state::Command::ChangeKey(state::ChangeKey { key: key.id, change }))
 }

@@ -1,5 +1,6 @@
-//! Markers: where the next page of a listing of keys begins, sealed for the listing that it belongs to; and grant
-//! tokens, which are sealed in the same way.
+//! KMS pagination markers and grant tokens.
+//!
+//! Both are encrypted and bound to the account and region. A marker is also bound to its caller and listing.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,8 +11,8 @@ use zeroize::Zeroizing;
 
 use crate::pipeline::RequestContext;
 
-/// The first byte of a marker's binding, so that no marker of one kind of listing is good for another. NextTokens of
-/// secrets begin with numbers below 16.
+/// First byte of a marker's associated data, so that a marker is valid for only one kind of listing. Secrets Manager's
+/// `NextToken` uses values below 16.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Listing {
@@ -25,15 +26,15 @@ pub(super) enum Listing {
 
 const GRANT_TOKEN: u8 = 32;
 
-/// The marker of a place in a listing. `of` says what is listed beside the kind, each part for itself.
+/// Encrypts `position` into a marker. `of` contains the parameters that scope the listing, one per element.
 pub(super) fn seal(ctx: &RequestContext<'_>, listing: Listing, of: &[&[u8]], position: &[u8]) -> String {
     sealed(ctx, &bound_to(ctx, listing as u8, of), position)
 }
 
-/// The place that a marker of this listing stands for.
+/// Decrypts a marker and returns its position.
 ///
 /// # Errors
-/// InvalidMarker for any other text.
+/// `InvalidMarker` if the marker was not issued for this listing.
 pub(super) fn open(
     ctx: &RequestContext<'_>,
     listing: Listing,
@@ -43,7 +44,7 @@ pub(super) fn open(
     opened(ctx, &bound_to(ctx, listing as u8, of), marker).ok_or_else(invalid)
 }
 
-/// The marker of a listing by numbers.
+/// Decrypts a marker whose position is a number.
 pub(super) fn open_number(
     ctx: &RequestContext<'_>,
     listing: Listing,
@@ -54,25 +55,24 @@ pub(super) fn open_number(
     position[..].try_into().map(u64::from_le_bytes).map_err(|_| invalid())
 }
 
-/// The refusal of a marker that was not made for the request.
 pub(super) fn invalid() -> ApiError {
     ApiError::new(ErrorCode::InvalidMarker, "The marker is not valid for this request.")
 }
 
-/// The token of a grant.
 pub(super) fn grant_token(ctx: &RequestContext<'_>, key: KeyId, grant: GrantId) -> String {
     let names = [&key.0[..], &grant.0].concat();
     sealed(ctx, &token_bound_to(ctx), &names)
 }
 
-/// The grant that a token stands for, whoever sends it; `None` for a text that is no token of the account and region.
+/// Resolves a grant token, regardless of the caller. Returns `None` unless it was issued in this account and region.
 pub(super) fn grant_of_token(ctx: &RequestContext<'_>, token: &str) -> Option<(KeyId, GrantId)> {
     let names = opened(ctx, &token_bound_to(ctx), token)?;
     let (key, grant) = names.split_first_chunk::<16>()?;
     Some((KeyId(*key), GrantId(grant.try_into().ok()?)))
 }
 
-/// The binding of a marker: unambiguous, and equal for equal listings. The size of the page is not in it.
+/// Returns a marker's associated data, which unambiguously encodes the caller and the listing. The page size is not
+/// included.
 fn bound_to(ctx: &RequestContext<'_>, kind: u8, of: &[&[u8]]) -> Vec<u8> {
     let mut bytes = token_binding(ctx, kind);
     put(&mut bytes, ctx.principal.arn().as_bytes());

@@ -1,4 +1,4 @@
-//! Policies of keys. A policy is kept and given back as its text.
+//! KMS key policies. A policy is stored and returned as text.
 
 use policy::Policy;
 use state::KeyChange;
@@ -13,11 +13,10 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::resource_id::find;
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
-/// The name of every policy of a key.
+/// The only valid key policy name.
 pub(super) const DEFAULT_NAME: &str = "default";
 
 use_case! {
-    /// Gives a key another policy.
     PutKeyPolicy(PutKeyPolicyInput => PutKeyPolicyRequest) -> () = shape::put_key_policy;
 }
 
@@ -44,10 +43,7 @@ impl Write for PutKeyPolicy {
     }
 }
 
-/// Refuses a policy that names a user or a role that is gone, by its unique id.
-///
-/// # Errors
-/// MalformedPolicyDocument.
+/// Rejects a policy that names a deleted user or role by its unique ID, with `MalformedPolicyDocument`.
 pub(super) fn must_be_there(policy: &Policy, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let Some(id) = ctx.state().gone_principal(policy) else { return Ok(()) };
     let text = format!("Policy contains a statement with one or more invalid principals. What is wrong: {id} is gone.");
@@ -55,7 +51,6 @@ pub(super) fn must_be_there(policy: &Policy, ctx: &RequestContext<'_>) -> Result
 }
 
 use_case! {
-    /// Shows the policy of a key.
     GetKeyPolicy(GetKeyPolicyInput => GetKeyPolicyRequest) -> GetKeyPolicyOutput = shape::get_key_policy;
 }
 
@@ -73,7 +68,8 @@ impl Read for GetKeyPolicy {
     }
 }
 
-/// The policy of a key that is made without one. It allows the account, which can then allow its own principals.
+/// Returns the policy for a key created without one. It grants access to the account, which can then delegate to its
+/// principals.
 pub(super) fn default_policy(account: AccountId) -> String {
     format!(
         r#"{{
@@ -92,7 +88,7 @@ pub(super) fn default_policy(account: AccountId) -> String {
     )
 }
 
-/// The policy of a key of the service, in the form that AWS gives such a key.
+/// Returns the policy of a service-managed key, in the format that AWS uses.
 fn policy_of_the_service(namespace: &Namespace) -> String {
     let Namespace { account, region } = namespace;
     format!(

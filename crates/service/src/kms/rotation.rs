@@ -1,4 +1,4 @@
-//! New material for keys. What older material has encrypted, it decrypts for ever.
+//! KMS key rotation. Old key material is retained permanently, so existing ciphertexts remain decryptable.
 
 use key_service::{Barrier, KeyMaterial};
 use state::{Applied, EncryptionKey, KeyChange, KeyRefusal, KeyState, RotateKey, RotationKind};
@@ -18,19 +18,17 @@ use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 changes! {
     type Change = KeyChange;
 
-    /// Switches the rotation of a key on. Without a period the key keeps the one that it has.
+    /// Enables automatic rotation. If no period is given, keeps the current period or uses the default.
     EnableKeyRotation(EnableKeyRotationInput => EnableKeyRotationRequest) -> () = shape::enable_key_rotation,
         change = |request, ctx| {
             let known = find(&request.key, ctx)?.rotation.map(|rotation| rotation.period_days);
             Ok(KeyChange::Rotation(request.period_days.or(known).or(Some(limits::DEFAULT_KEY_ROTATION_DAYS))))
         };
-    /// Has a key rotate by itself no more.
     DisableKeyRotation(DisableKeyRotationInput => KeyRequest) -> () = shape::disable_key_rotation,
         change = |_, _| Ok(KeyChange::Rotation(None));
 }
 
 use_case! {
-    /// Shows how a key rotates.
     GetKeyRotationStatus(GetKeyRotationStatusInput => KeyRequest) -> GetKeyRotationStatusOutput
         = shape::get_key_rotation_status;
 }
@@ -51,7 +49,6 @@ impl Read for GetKeyRotationStatus {
 }
 
 use_case! {
-    /// Gives a key new material now.
     RotateKeyOnDemand(RotateKeyOnDemandInput => KeyRequest) -> RotateKeyOnDemandOutput = shape::rotate_key_on_demand;
 }
 
@@ -71,7 +68,7 @@ impl Write for RotateKeyOnDemand {
     }
 }
 
-/// The next material of a key, sealed.
+/// Generates and encrypts a key's next material version.
 pub(super) fn new_material(key: &EncryptionKey, kind: RotationKind, barrier: &Barrier) -> RotateKey {
     let number = key.newest_material().saturating_add(1);
     let material = KeyMaterial::generate(key.account, key.id, number).seal(barrier).into();

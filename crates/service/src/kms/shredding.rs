@@ -1,7 +1,8 @@
-//! The remains of destroyed keys in the files of the members, and their removal.
+//! Key shredding: finds and removes residual material of destroyed KMS keys in members' files.
 //!
-//! The end of a key takes its material out of the state. Logs and checkpoints from before have it still, sealed under a
-//! barrier term; they go by themselves when a barrier term is retired, and at once when the members are compacted.
+//! Destroying a key removes its material from the state. Older logs and checkpoints still contain it, encrypted under a
+//! barrier key term. They are removed automatically when a barrier key term is retired, or immediately when the members
+//! are compacted.
 
 use std::collections::BTreeMap;
 
@@ -17,56 +18,53 @@ use crate::pipeline::caller::{Answer, Caller};
 use crate::pipeline::macros::{no_resource, use_case};
 use crate::service::Service;
 
-/// The remains of a key.
+/// Where a key's material may still be on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShredStatus {
-    /// The key.
     pub key: KeyId,
-    /// The fate of the key.
     pub fate: KeyFate,
-    /// Every member, by id: what its files hold of the key, or why that is not known.
+    /// For each member, which of its files may contain the key, or why that is unknown.
     pub nodes: BTreeMap<NodeId, Result<KeyRemains, String>>,
 }
 
-/// The fate of a key.
+/// Whether a key still exists or has been destroyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyFate {
-    /// The key exists.
     Present {
-        /// The end of its deletion window, while one is set.
+        /// When the key will be deleted, if deletion is scheduled.
         deletion_date: Option<Timestamp>,
     },
-    /// The key's material has left the state.
+    /// The key's material has been removed from the state.
     Destroyed {
-        /// Log time of the destruction.
+        /// The log time at which the key was destroyed.
         at: Timestamp,
-        /// The last log index whose entry may have the material.
+        /// The last log index whose entry may contain the material.
         index: u64,
     },
 }
 
-/// The files of one member that may have the material of a key.
+/// Which of one member's files may contain a key's material.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyRemains {
-    /// In a file of the log.
+    /// A log file.
     pub log: bool,
-    /// In the files of the checkpoints.
+    /// The checkpoint files.
     pub checkpoints: bool,
-    /// In a snapshot that is being received.
+    /// A snapshot that is being received.
     pub snapshot: bool,
-    /// In so many directories that were set aside.
+    /// The number of data directories that were set aside.
     pub set_aside: u32,
 }
 
 impl KeyRemains {
-    /// Returns whether nothing is left.
+    /// Returns whether no file may contain the material.
     pub const fn is_none(&self) -> bool {
         !self.log && !self.checkpoints && !self.snapshot && self.set_aside == 0
     }
 }
 
 impl ShredStatus {
-    /// Log time of the key's destruction, and the last log index whose entry may have the material.
+    /// Returns the log time of the key's destruction, and the last log index whose entry may contain the material.
     const fn destroyed(&self) -> Option<(Timestamp, u64)> {
         match self.fate {
             KeyFate::Destroyed { at, index } => Some((at, index)),
@@ -74,7 +72,7 @@ impl ShredStatus {
         }
     }
 
-    /// The end of the deletion window of a key that exists.
+    /// Returns the scheduled deletion date of a key that still exists.
     const fn deletion_date(&self) -> Option<Timestamp> {
         match self.fate {
             KeyFate::Present { deletion_date } => deletion_date,
@@ -82,7 +80,8 @@ impl ShredStatus {
         }
     }
 
-    /// Returns whether no file of any member has the material; `None` if that depends on members that do not answer.
+    /// Returns whether the material is gone from every member's files, or `None` if that depends on members that did
+    /// not respond.
     pub fn is_gone(&self) -> Option<bool> {
         if matches!(self.fate, KeyFate::Present { .. }) {
             return Some(false);
@@ -95,7 +94,7 @@ impl ShredStatus {
     }
 }
 
-/// The files of one member, as an answer has them.
+/// One member's entry in the response.
 struct NodeRemains<'a> {
     id: NodeId,
     result: &'a Result<KeyRemains, String>,
@@ -124,7 +123,7 @@ answers! {
 }
 
 impl Service {
-    /// ShredStatus: one of two use cases, which have permissions of their own.
+    /// Handles ShredStatus by dispatching to one of two use cases, which require different permissions.
     pub(crate) async fn shred_status(
         &self,
         caller: &Caller,
@@ -137,7 +136,6 @@ impl Service {
     }
 }
 
-/// ShredStatus, parsed.
 #[derive(Debug)]
 pub(crate) struct ShredStatusRequest {
     key: KeyId,
@@ -145,7 +143,7 @@ pub(crate) struct ShredStatusRequest {
 
 no_resource!(ShredStatusRequest);
 
-/// Takes the key, by its id or its ARN.
+/// Parses the key ID or key ARN.
 fn parse(input: ShredStatusInput) -> Result<ShredStatusRequest, ApiError> {
     let key = input.key_id.unwrap_or_default();
     let id = key.rsplit_once(":key/").map_or(key.as_str(), |(_, id)| id);
@@ -154,9 +152,10 @@ fn parse(input: ShredStatusInput) -> Result<ShredStatusRequest, ApiError> {
 }
 
 use_case! {
-    /// Shows the remains of a key.
+    /// Reports where a key's material may still be on disk.
     ///
-    /// It answers NotFound for a key that is not known, also because so many were destroyed after it.
+    /// Returns NotFound for an unknown key, including a destroyed key that has been displaced from the history by more
+    /// recent ones.
     DescribeShredding(ShredStatusInput => ShredStatusRequest) -> ShredStatus = |input, _| parse(input);
 }
 
@@ -171,8 +170,8 @@ impl Administration for DescribeShredding {
 }
 
 use_case! {
-    /// Compacts every member that can be reached, and shows what is left of a key then. Members that could not be compacted
-    /// say so in the status.
+    /// Compacts every reachable member, then reports where the key's material may remain. The status includes any
+    /// compaction failures.
     CompactCluster(ShredStatusInput => ShredStatusRequest) -> ShredStatus = |input, _| parse(input);
 }
 
@@ -189,7 +188,7 @@ impl Administration for CompactCluster {
     }
 }
 
-/// The fate of the key on this node's state. The caller's request has brought the state up to date.
+/// Looks up the key in this node's state, which the request pipeline has already brought up to date.
 fn fate(replica: &Replica, key: KeyId) -> Result<KeyFate, ApiError> {
     let published = replica.local_state();
     let state = &published.state;

@@ -1,4 +1,4 @@
-//! Tags of keys.
+//! KMS key tagging operations.
 
 use state::KeyChange;
 
@@ -9,10 +9,8 @@ use crate::pipeline::macros::changes;
 changes! {
     type Change = KeyChange;
 
-    /// Sets tags of a key.
     TagKey(TagResourceInput => TagKeyRequest) -> () = tag_key,
         change = |request, _| Ok(KeyChange::Tag(request.tags.clone()));
-    /// Takes tags from a key.
     UntagKey(UntagResourceInput => UntagKeyRequest) -> () = untag_key,
         change = |request, _| Ok(KeyChange::Untag(request.keys.clone()));
 }

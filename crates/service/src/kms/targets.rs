@@ -1,7 +1,7 @@
-//! The objects of requests for keys.
+//! Resources and condition keys of KMS requests.
 //!
-//! Condition keys are those of AWS KMS that have a meaning here; those of grants and of policies' safety check come
-//! from the requests themselves.
+//! Only the AWS KMS condition keys that are meaningful in Conclave are set. Those for grants and for the policy lockout
+//! safety check come from request parameters.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub(crate) trait NamesKey {
     fn key(&self) -> &KeyTarget;
 }
 
-/// Requests on the key that they name.
+/// Implements `Target` for requests that act on the key in their `key` field.
 macro_rules! on_their_key {
     ($($request:ty $(: |$given:ident, $keys:ident| $conditions:expr)?;)+) => {
         $(impl NamesKey for $request {
@@ -113,7 +113,7 @@ impl Target for CreateGrantRequest {
     }
 }
 
-/// Requests that use the key that they name, under an encryption context.
+/// Implements `Target` for requests that use their key with an encryption context.
 macro_rules! with_their_key {
     ($($request:ty),+) => {
         $(impl Target for $request {
@@ -154,7 +154,7 @@ impl Target for ReEncryptRequest {
         Some(&self.destination.given)
     }
 
-    /// Of ReEncryptTo; that of ReEncryptFrom is found with the key of the ciphertext.
+    /// Returns the key for ReEncryptTo. ReEncryptFrom is authorized separately, against the ciphertext's key.
     fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
         Object::Key(KeyObject::of(&self.destination, ctx).with_context(&self.destination_context.pairs))
     }
@@ -164,7 +164,7 @@ impl Target for ReEncryptRequest {
     }
 }
 
-/// The source of a ReEncrypt, for the decision about ReEncryptFrom.
+/// The source side of a ReEncrypt request, for authorizing ReEncryptFrom.
 pub(crate) struct Source<'r>(pub(crate) &'r ReEncryptRequest);
 
 impl Target for Source<'_> {
@@ -181,12 +181,12 @@ impl Target for Source<'_> {
     }
 }
 
-/// The account of the key that a request names, or else that its ciphertext does.
+/// Returns the account of the key in the request, or else of the key in the ciphertext header.
 fn owner_of_ciphertext(ciphertext: &[u8], given: Option<&KeyTarget>) -> Option<AccountId> {
     given.map(|key| key.account).or_else(|| BlobHeader::parse(ciphertext).ok().map(|header| header.account))
 }
 
-/// The key that a ciphertext names; that of the request where the ciphertext names none.
+/// Returns the key in the ciphertext header, or else the key in the request.
 fn of_ciphertext<'v>(
     ciphertext: &[u8],
     given: Option<&'v KeyTarget>,
@@ -234,7 +234,7 @@ impl Target for AliasRequest {
         Some(self.name.as_str())
     }
 
-    /// The alias. The key that it is to name is decided on beside it.
+    /// Returns the alias. Its target key is authorized separately.
     fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v> {
         Object::Named { arn: Cow::Owned(alias_arn(&ctx.namespace, &self.name)), tags: &[] }
     }
@@ -269,8 +269,8 @@ impl Target for CreateKeyRequest {
     }
 }
 
-/// The key that a request makes, for the decision about its tags: policies allow people to tag keys, and not every kind
-/// of thing.
+/// The key that a request creates, for authorizing its tags. Policies usually allow tagging on key ARNs, not on all
+/// resources.
 pub(crate) struct NewKey<'r> {
     pub(crate) request: &'r CreateKeyRequest,
     pub(crate) id: KeyId,

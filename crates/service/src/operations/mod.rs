@@ -1,4 +1,4 @@
-//! The operations as a front sees them: an input goes in, its answer comes out.
+//! The interface between the API frontends and the service, and the table that maps each operation to its use case.
 
 mod handler;
 mod table;
@@ -20,41 +20,42 @@ pub(crate) use table::action_of;
 #[cfg(test)]
 pub(crate) use table::{OPERATIONS, UseCaseVisitor, visit_use_cases};
 
-/// The service as a front sees it. It is a trait so that a front can be tested without a cluster.
+/// The service as the frontends see it. It is a trait so that a frontend can be tested without a cluster.
 pub trait UseCases: Clone + Send + Sync + 'static {
-    /// The regions that are served; the first one is meant where a call names none.
+    /// Returns the served regions. The first is the default for calls that name none.
     fn regions(&self) -> &[Region];
 
-    /// This node's clock, which signatures are judged by.
+    /// Returns this node's time, against which signatures are checked.
     fn now(&self) -> Timestamp;
 
-    /// Room for requests that fronts hold; every front takes from it.
+    /// Returns the memory budget for buffered requests, which all frontends share.
     fn intake(&self) -> &Intake;
 
-    /// Counts a request that a front refuses with `error` because it names no principal that could give a proof.
+    /// Counts a request that a frontend rejects with `error` because it carries no usable credential.
     ///
-    /// Answers `error`, or Throttling when its address has failed too much.
+    /// Returns `error`, or Throttling if the address has failed too often.
     fn nameless(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError;
 
-    /// Records a request that a front refuses with `error`, because no use case can take it.
+    /// Audits a request that a frontend rejects with `error` before it reaches a use case.
     fn turned_away(&self, request: &TurnedAway<'_>, error: &ApiError);
 
-    /// Confirms the sender of a request, before a front decodes a body that is not small. A refusal is recorded where
-    /// the operation is known by then.
+    /// Authenticates the caller before a frontend decodes a large body. A rejection is audited if the operation is
+    /// already known.
     ///
     /// # Errors
-    /// Errors of authentication; ServiceUnavailable when this node cannot authenticate anybody.
+    /// Authentication errors, or ServiceUnavailable if this node cannot authenticate anyone.
     fn prove(
         &self,
         operation: Option<&'static Operation>,
         caller: &Caller,
     ) -> impl Future<Output = Result<(), ApiError>> + Send;
 
-    /// Ends a request that a front cannot decode, with a record of it.
+    /// Rejects and audits a request that a frontend cannot decode.
     ///
     /// # Errors
-    /// Always: `error` for a caller with a valid proof, and for others the fault of their proof. So a
-    /// request that was changed on its way is a bad signature, whatever the change made of it.
+    /// Always fails: with `error` if the caller authenticates, and with the authentication error otherwise. A request
+    /// that was modified in transit is therefore reported as a signature mismatch, however the modification corrupted
+    /// it.
     fn refuse<T: Send>(
         &self,
         operation: &'static Operation,
@@ -65,7 +66,7 @@ pub trait UseCases: Clone + Send + Sync + 'static {
     /// Runs an operation.
     ///
     /// # Errors
-    /// Those of the AWS API reference.
+    /// The errors listed in the AWS API reference.
     fn call(
         &self,
         caller: &Caller,
@@ -116,7 +117,7 @@ impl UseCases for Service {
     }
 }
 
-/// An operation that is to be asked for. A front fills in its input.
+/// A request for an operation, whose input a frontend fills in.
 pub struct Request {
     action: Action,
     handler: Box<dyn Handler>,
@@ -128,12 +129,11 @@ impl Request {
         Self { action: action_of(operation), handler: table::handler_of(operation) }
     }
 
-    /// The operation's name in policies and records.
+    /// Returns the action that names the operation in policies and audit records.
     pub const fn action(&self) -> Action {
         self.action
     }
 
-    /// The input.
     pub fn input(&mut self) -> &mut dyn Input {
         self.handler.input()
     }

@@ -78,7 +78,7 @@ use crate::secrets::{
 use crate::sts::messages::AssumeRoleWithWebIdentityInput;
 use crate::sts::operations::{AssumeRole, GetAccessKeyInfo, GetCallerIdentity, GetSessionToken};
 
-/// The name of an operation in policies and records.
+/// Returns the action that names an operation in policies and audit records.
 pub(crate) fn action_of(operation: &Operation) -> Action {
     operation.absent.map_or_else(|| TABLE[operation.place].action, |absent| Action::OnAbsent(absent.action))
 }
@@ -117,7 +117,7 @@ static TABLE: [Entry; api::OPERATIONS.len()] = {
 
 /// Operations that do not fit the steps of a use case. Each handler calls the pipeline itself.
 const CUSTOM: &[Entry] = &[
-    // Its caller has no credentials.
+    // The caller has no credentials.
     Entry {
         operation: AssumeRoleWithWebIdentityInput::OPERATION,
         action: Action::AssumeRoleWithWebIdentity,
@@ -151,7 +151,7 @@ const CUSTOM: &[Entry] = &[
         action: Action::ChangePassword,
         handler: || custom(|service, caller, input| Box::pin(service.pipeline.change_password(caller, input))),
     },
-    // The name of its receiver is resolved first.
+    // The endpoint's host name is resolved first.
     Entry {
         operation: SubscribeInput::OPERATION,
         action: Action::Subscribe,
@@ -163,13 +163,13 @@ const CUSTOM: &[Entry] = &[
         action: Action::ReadBackup,
         handler: || custom(|service, caller, input| Box::pin(service.recover_secret(caller, input))),
     },
-    // Its permission depends on a member.
+    // The required permission depends on a request field.
     Entry {
         operation: ShredStatusInput::OPERATION,
         action: Action::DescribeShredding,
         handler: || custom(|service, caller, input| Box::pin(service.shred_status(caller, input))),
     },
-    // A node that is in no cluster yet answers every client.
+    // A node that has not joined a cluster responds to any client.
     Entry {
         operation: SealStatusInput::OPERATION,
         action: Action::DescribeCluster,
@@ -199,7 +199,7 @@ macro_rules! operations {
             handler: $kind::<$use_case>,
         }),+];
 
-        /// Names of operations in policies, for tests over all of them.
+        /// The action names of all operations, for tests that cover them all.
         #[cfg(test)]
         pub(crate) const OPERATIONS: &[&str] = &[$(<$use_case as UseCase>::ACTION.name()),+];
 
@@ -210,7 +210,8 @@ macro_rules! operations {
     };
 }
 
-// Each operation reads, writes or administers nodes, and has its use case. All else about it follows from `proto/`.
+// Each operation has a use case that reads, writes or administers nodes. Everything else about it is derived from
+// `proto/`.
 operations! {
     // Secrets Manager
     write CreateSecret;

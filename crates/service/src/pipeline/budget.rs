@@ -1,11 +1,10 @@
-//! The budget of one request: its steps, its time, and the turns of other requests.
+//! The per-request budget: a step limit, a deadline and cooperative yielding.
 //!
-//! Code that walks through things which callers have made takes its steps from [`Steps`] and calls [`Work::pause`].
-//! That lets other requests run, looks at the deadline, and refuses a request that has spent its budget. Steps are
-//! counted instead of time, so that a request ends in the same way on every machine.
+//! Code that iterates over caller-created data takes steps from [`Steps`] and calls [`Work::pause`], which yields to
+//! other requests, checks the deadline, and rejects a request that has spent its budget. The budget counts steps
+//! instead of time, so that a request has the same outcome on every machine.
 //!
-//! A decision on policies cannot be interrupted, so it has a smaller budget of its own
-//! (`policy/src/compiled/budget.rs`).
+//! Policy evaluation cannot be interrupted, so it has a smaller budget of its own.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -17,17 +16,18 @@ use super::authorize::Decision;
 const TOO_MUCH: &str = "The request takes more work than one request may. Ask for less at once: fewer filters, fewer \
                         words in them, or simpler policies.";
 
-/// The budget of one request, and the decisions on the secrets of a batch. All views of the request share it.
+/// One request's budget, and the authorization decisions for the secrets of a batch. All contexts of the request share
+/// it.
 #[derive(Debug)]
 pub(crate) struct Work {
     pub(crate) steps: Steps,
     deadline: Instant,
-    /// Decisions by the names that the request gives the secrets, for the records of the secrets.
+    /// Decisions for the per-secret audit records, keyed by the secret ID as given in the request.
     decisions: Mutex<Vec<(String, Decision)>>,
 }
 
 impl Work {
-    /// The budget of a whole request.
+    /// Creates the full budget of a request.
     pub(crate) fn until(deadline: Instant) -> Arc<Self> {
         Arc::new(Self::new(Steps::default(), deadline))
     }
@@ -36,12 +36,12 @@ impl Work {
         Self { steps, deadline, decisions: Mutex::new(Vec::new()) }
     }
 
-    /// Keeps the decision on a secret of a batch.
+    /// Stores the decision for one secret of a batch.
     pub(crate) fn keep_decision(&self, secret: &str, decision: Decision) {
         self.decisions.lock().unwrap_or_else(PoisonError::into_inner).push((secret.to_owned(), decision));
     }
 
-    /// Takes the decision on a secret of a batch, by the name that the request gave it or by its ARN.
+    /// Removes and returns the decision for one secret of a batch, by its ID as given in the request or by its ARN.
     pub(crate) fn take_decision(&self, secret: &str) -> Option<Decision> {
         let mut decisions = self.decisions.lock().unwrap_or_else(PoisonError::into_inner);
         let is_of_secret = |(given, decision): &(String, Decision)| {
@@ -51,11 +51,10 @@ impl Work {
         Some(decisions.swap_remove(place).1)
     }
 
-    /// Lets other requests run if this one has worked for a turn. Code that walks through many things calls it for
-    /// each.
+    /// Yields to other requests if this one has used up its time slice. Call it once per item in long loops.
     ///
     /// # Errors
-    /// Validation when the steps are spent, ServiceUnavailable after the deadline.
+    /// Validation if the step budget is spent, and ServiceUnavailable after the deadline.
     pub(crate) async fn pause(&self) -> Result<(), ApiError> {
         if !self.steps.end_turn() {
             return Ok(());
@@ -71,7 +70,6 @@ impl Work {
     }
 }
 
-/// The refusal of a request that is more work than one may be.
 pub(crate) fn too_much() -> ApiError {
     ApiError::new(ErrorCode::Validation, TOO_MUCH)
 }

@@ -1,4 +1,4 @@
-//! The caller that a request claims to have, before the state has confirmed it.
+//! A request's caller and credential, before authentication.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -7,30 +7,30 @@ use std::time::{Duration, Instant};
 
 use types::{AccessKeyId, ApiError, Plaintext, Region, TlsDetails};
 
-/// A signature that waits for its access key's secret.
+/// A request signature that can be verified once the secret access key is known.
 pub trait SignatureCheck: Send + Sync {
-    /// The access key that the request names.
+    /// Returns the access key ID in the request.
     fn access_key_id(&self) -> &AccessKeyId;
 
-    /// The service that the signature is scoped to, `secretsmanager`.
+    /// Returns the service in the signature's scope, such as `secretsmanager`.
     fn service(&self) -> &str;
 
-    /// Checks the signature with the key's secret, or does the same work for an unknown key.
+    /// Verifies the signature with the secret access key. Does the same amount of work if the key is unknown.
     ///
-    /// `changed_at` is the log index of the key's last change, for caches of derived keys.
+    /// The `u64` is the log index of the key's last change, for caching derived signing keys.
     ///
     /// # Errors
-    /// InvalidSignature for a known key, UnrecognizedClient when `secret` is `None`.
+    /// InvalidSignature for a known key, UnrecognizedClient if `secret` is `None`.
     fn verify(&self, secret: Option<(&[u8], u64)>) -> Result<(), ApiError>;
 
-    /// The token of a session, which the signature covers.
+    /// Returns the session token, which the signature covers.
     fn session_token(&self) -> Option<&str> {
         None
     }
 }
 
-/// The signature of a call over gRPC, or the reason why the signature is refused. The code that reads signatures puts
-/// it among the extensions of the request, for the front that answers the call.
+/// The signature of a gRPC call, or the reason why it was rejected. The signature parser stores it in the request's
+/// extensions for the gRPC frontend.
 #[derive(Clone)]
 pub struct CallSignature(pub Result<Arc<dyn SignatureCheck>, ApiError>);
 
@@ -43,22 +43,21 @@ impl fmt::Debug for CallSignature {
     }
 }
 
-/// The proof of its sender that a request brings.
+/// The credential that a request presents.
 pub enum Credential {
     /// The URI SAN of a verified client certificate.
     Certificate(String),
-    /// The same, with the token of a session that was begun with that certificate.
+    /// A verified client certificate, and the token of a session created with it.
     CertificateWithSession {
         /// The URI SAN.
         uri: String,
-        /// The token.
         token: Plaintext,
     },
-    /// No proof, for AssumeRoleWithWebIdentity: its request has a proof of its own.
+    /// No credential. Used for AssumeRoleWithWebIdentity, whose request carries its own token.
     Nothing,
-    /// A SigV4 signature whose form, date and scope have been checked.
+    /// A SigV4 signature whose format, date and scope have been checked.
     Signature(Arc<dyn SignatureCheck>),
-    /// The cookie of a session of the console.
+    /// A console session cookie.
     Console(Plaintext),
 }
 
@@ -75,7 +74,7 @@ impl Credential {
         }
     }
 
-    /// The URI SAN of the client certificate, if there is one.
+    /// Returns the URI SAN of the client certificate, if there is one.
     pub fn certificate(&self) -> Option<&str> {
         match self {
             Self::Certificate(uri) | Self::CertificateWithSession { uri, .. } => Some(uri),
@@ -96,33 +95,32 @@ impl fmt::Debug for Credential {
     }
 }
 
-/// One request's sender, region and arrival.
+/// A request's credential, region and connection metadata.
 #[derive(Debug)]
 pub struct Caller {
-    /// The proof.
     pub credential: Credential,
-    /// The region that the request was signed for or names.
+    /// The region that the request specifies or was signed for.
     pub region: Region,
-    /// The [`types::Consistency`] that the request asks for, as it stands there.
+    /// The requested [`types::Consistency`], unparsed.
     pub consistency: Option<String>,
-    /// The id in the answer and in the record.
+    /// Appears in the response and in the audit record.
     pub request_id: String,
-    /// The address that the connection came from, where the front knows it.
+    /// The connection's source address, if the frontend knows it.
     pub peer: Option<IpAddr>,
-    /// The client's own description of itself, if it sends one text. It proves nothing.
+    /// Set if the client sent a single textual value. Not trustworthy.
     pub user_agent: Option<String>,
-    /// The TLS of the connection, where the front knows it.
+    /// The connection's TLS parameters, if the frontend knows them.
     pub tls: Option<TlsDetails>,
-    /// The host that the client named, over the AWS API.
+    /// The host that the client addressed. AWS API only.
     pub host: Option<String>,
-    /// Time of arrival; the deadline counts from here.
+    /// The deadline is measured from this time.
     pub arrived: Instant,
-    /// Time that the caller waits for the answer, where the request says so.
+    /// The client's timeout, if the request specifies one.
     pub patience: Option<Duration>,
 }
 
 impl Caller {
-    /// The same caller as if it had come now, for the short part of a request behind a long one.
+    /// Returns a copy with a fresh deadline, for a short phase of a request that follows a long one.
     pub(crate) fn arriving_now(&self) -> Self {
         Self {
             credential: self.credential.copied(),
@@ -137,7 +135,8 @@ impl Caller {
         }
     }
 
-    /// The cluster itself, for what it does on its own. It is not authenticated: its view is one of its own.
+    /// Returns the caller for the cluster's internal work. It is never authenticated, and needs a request context for
+    /// the system principal.
     pub(crate) fn cluster(region: Region) -> Self {
         Self {
             credential: Credential::Certificate(String::new()),
@@ -154,13 +153,13 @@ impl Caller {
     }
 }
 
-/// A use case's output with the log index of the state that it shows.
+/// A use case's output, with the log index of the state that it reflects.
 #[derive(Debug)]
 pub struct Answer<T> {
-    /// The output.
     pub output: T,
-    /// The state is that of this log index or a later one.
+    /// The output reflects this log index or a later one.
     pub applied_index: u64,
-    /// Of a stale read: the state holds every write that was acknowledged so long before it, or earlier.
+    /// For a stale read, the staleness bound: the state includes every write acknowledged at least this long before the
+    /// read.
     pub age: Option<Duration>,
 }

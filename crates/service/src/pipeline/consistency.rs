@@ -1,4 +1,4 @@
-//! Stale and lease reads: the ones that a node serves, and the permissions that they need.
+//! Stale and lease reads: which ones a node serves, and the permissions they require.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use super::caller::Caller;
 /// The relaxed reads that this node serves; none by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RelaxedReads {
-    /// True if `lease` may be asked for.
+    /// Whether clients may request `lease` reads.
     pub lease: bool,
-    /// The oldest data that `stale` may ask for; `None` when it may not.
+    /// Maximum staleness of `stale` reads. `None` disables them.
     pub stale_max_age: Option<Duration>,
 }
 
-/// The relaxation of a read.
+/// A read consistency weaker than linearizable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Relaxation {
     Lease,
@@ -25,7 +25,7 @@ pub(crate) enum Relaxation {
 }
 
 impl Relaxation {
-    /// The permission that the caller needs beside that for the operation itself.
+    /// Returns the permission required in addition to the operation's own.
     pub(crate) const fn action(self) -> Action {
         match self {
             Self::Lease => Action::LeaseRead,
@@ -34,10 +34,7 @@ impl Relaxation {
     }
 }
 
-/// The consistency that a caller asks for.
-///
-/// # Errors
-/// Validation for what is none.
+/// Parses the consistency that the caller requested. Fails with `Validation` if it is invalid.
 pub(crate) fn consistency(caller: &Caller) -> Result<Consistency, ApiError> {
     let asked = caller.consistency.as_deref().map_or(Ok(Consistency::Linearizable), str::parse);
     asked.map_err(|_| {
@@ -49,11 +46,11 @@ pub(crate) fn consistency(caller: &Caller) -> Result<Consistency, ApiError> {
 }
 
 impl RelaxedReads {
-    /// The relaxation of a read of secrets, if the node serves it. A bound above the node's own counts as the node's
-    /// own.
+    /// Returns the relaxed consistency requested for a read of secrets, if any. The requested maximum age is capped at
+    /// the node's limit.
     ///
     /// # Errors
-    /// Validation, and InvalidRequest for what is switched off.
+    /// `Validation` for an invalid value, or `InvalidRequest` if that kind of read is disabled.
     pub(crate) fn relaxation(&self, caller: &Caller) -> Result<Option<Relaxation>, ApiError> {
         match consistency(caller)? {
             Consistency::Linearizable => Ok(None),

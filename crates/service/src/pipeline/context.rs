@@ -18,20 +18,20 @@ use super::replicated::Members;
 use super::resource_id::SecretTarget;
 use super::vault::Vault;
 
-/// One state, and the principal that the caller is on it.
+/// The request context: a snapshot of the state, and the caller's principal in that snapshot.
 #[derive(Clone)]
 pub(crate) struct RequestContext<'a> {
     pub(super) published: Arc<Published>,
     pub(crate) caller: &'a Caller,
     pub(crate) principal: Principal,
-    /// The session that the caller has proved, if it is one.
+    /// The caller's authenticated session, if any.
     pub(crate) session: Option<Arc<Session>>,
-    /// The caller's account, or another one that has let the request in, and the region.
+    /// The account and region. The account is the caller's own, or another one that has granted access.
     pub(crate) namespace: Namespace,
     pub(crate) deadline: Instant,
-    /// The steps and the time that the request has left.
+    /// The request's remaining step and time budget.
     pub(crate) work: Arc<Work>,
-    /// This node's clock, for what is not replicated.
+    /// This node's clock. Use it only for values that are not replicated.
     pub(crate) now: Timestamp,
     pub(crate) vault: &'a Vault,
     pub(crate) barrier: &'a Barrier,
@@ -52,30 +52,31 @@ impl<'a> RequestContext<'a> {
         self.extensions.get()
     }
 
-    /// This state as another principal would see it in that place: for questions about decisions, never to act.
+    /// Returns this context as another principal would see it in `namespace`. Use it to evaluate decisions, never to
+    /// act for that principal.
     pub(crate) fn as_if_by(&self, principal: Principal, namespace: &Namespace) -> RequestContext<'_> {
         let (published, namespace, work) = (self.published.clone(), namespace.clone(), self.work.clone());
         RequestContext { published, principal, session: None, namespace, work, ..*self }
     }
 
-    /// This caller and state in another region, for the part of a request that happens there.
+    /// Returns this context in another region, for the part of a request that applies there.
     pub(crate) fn in_region(&self, region: &Region) -> Self {
         Self { namespace: Namespace { region: region.clone(), ..self.namespace }, ..self.clone() }
     }
 
-    /// Returns whether a policy that limits the caller's session asks for the tags of secrets or keys, or for facts
-    /// that change like them.
+    /// Returns whether a session policy of the caller depends on the tags of secrets or keys, or on other metadata that
+    /// changes in the same way.
     pub(crate) fn session_rests_on_tags(&self) -> bool {
         let policies = self.session.as_ref().and_then(|session| session.policies(self.state()));
         policies.into_iter().flatten().any(|named| named.policy.asks_of_secrets() || named.policy.asks_of_keys())
     }
 
-    /// The log index of the state.
+    /// Returns the log index of the snapshot.
     pub(crate) fn index(&self) -> u64 {
         self.published.applied_index
     }
 
-    /// The secret, whether or not it is scheduled for deletion.
+    /// Looks up a secret, even if it is scheduled for deletion.
     ///
     /// # Errors
     /// ResourceNotFound.
@@ -83,7 +84,7 @@ impl<'a> RequestContext<'a> {
         self.state().find(&self.namespace, &target.id).ok_or_else(ApiError::secret_not_found)
     }
 
-    /// The secret, if it is not scheduled for deletion.
+    /// Looks up a secret that is not scheduled for deletion.
     ///
     /// # Errors
     /// ResourceNotFound, InvalidRequest.
@@ -95,7 +96,7 @@ impl<'a> RequestContext<'a> {
         Ok(secret)
     }
 
-    /// The secret, if it is not scheduled for deletion and no replica.
+    /// Looks up a secret that is neither scheduled for deletion nor a replica.
     ///
     /// # Errors
     /// ResourceNotFound, InvalidRequest, InvalidParameter.
@@ -105,7 +106,7 @@ impl<'a> RequestContext<'a> {
         Ok(secret)
     }
 
-    /// Refuses what only a primary may be asked.
+    /// Rejects a replica, for operations that are allowed only on a primary secret.
     ///
     /// # Errors
     /// InvalidParameter.

@@ -1,9 +1,9 @@
-//! The addresses that a node calls on behalf of others: identity providers, from which it fetches keys, and functions
-//! and services that rotate secrets.
+//! Egress control for connections that a node makes on behalf of others: fetching identity provider keys, and calling
+//! the functions and services that rotate secrets.
 //!
-//! The creator of a provider says where its keys are, and that may be a tenant. The request comes from a node, which
-//! may stand in a network that the tenant must not reach. So a name proves nothing: each address that it resolves to is
-//! checked, and the connection goes to the address that was checked.
+//! Whoever creates a provider chooses its key URL, and that may be a tenant. The request originates from a node, which
+//! may be on a network that the tenant must not reach (SSRF). Host names are therefore not trusted: each resolved
+//! address is checked, and the connection goes to the address that was checked.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -17,28 +17,28 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 use types::address::{is_of_nobody, plain};
 
-/// Time to find the addresses of the nodes.
+/// Timeout for DNS lookups.
 pub(crate) const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Networks and hosts that may be called, as an operator lists them.
+/// The operator's allowlist of networks and hosts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Destinations {
-    /// `None` where nothing is listed, which is no limit.
+    /// `None` if no allowlist is configured, which means no restriction.
     listed: Option<(Vec<IpNet>, Vec<String>)>,
 }
 
 impl Destinations {
-    /// Reads a list of networks, such as `10.1.0.0/16`, and one of hosts, such as `login.example.com` or
-    /// `*.example.com`. Where both are absent there is no limit.
+    /// Parses a list of networks, such as `10.1.0.0/16`, and a list of hosts, such as `login.example.com` or
+    /// `*.example.com`. If both are absent, there is no restriction.
     ///
     /// # Errors
-    /// The entry that is none.
+    /// Names the invalid entry.
     pub fn parse(networks: Option<&[String]>, hosts: Option<&[String]>) -> Result<Self, String> {
         if networks.is_none() && hosts.is_none() {
             return Ok(Self::default());
         }
         let network = |text: &String| {
-            // A single address is the network of itself.
+            // A bare address is a single-host network.
             let alone = || text.parse::<IpAddr>().map(IpNet::from);
             text.parse::<IpNet>().or_else(|_| alone()).map_err(|_| format!("{text:?} is no network: 10.1.0.0/16"))
         };
@@ -57,12 +57,12 @@ impl Destinations {
         Ok(Self { listed: Some((networks, hosts)) })
     }
 
-    /// The list without an entry.
+    /// Returns an empty allowlist, which denies everything.
     pub(crate) fn nowhere() -> Self {
         Self { listed: Some(Default::default()) }
     }
 
-    /// Returns whether a host is listed, or may stand for an address that is.
+    /// Returns whether `host` is listed or could resolve to a listed address.
     pub(crate) fn may_have(&self, host: &str) -> bool {
         self.listed.as_ref().is_none_or(|(networks, _)| !networks.is_empty()) || self.has(host, IpAddr::from([0; 4]))
     }
@@ -78,16 +78,16 @@ impl Destinations {
     }
 }
 
-/// The addresses that a node may call.
+/// Decides which addresses a node may connect to.
 #[derive(Default)]
 pub(crate) struct Reach {
     destinations: Destinations,
-    /// Ports of this node beside those that the membership names.
+    /// Ports that this node listens on besides those in its membership entry.
     ports: Vec<u16>,
     members: Option<Box<dyn Fn() -> Vec<Member> + Send + Sync>>,
 }
 
-/// The nodes of the cluster: their addresses and their ports.
+/// The addresses and ports of the cluster's nodes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Nodes {
     addresses: Vec<IpAddr>,
@@ -104,13 +104,13 @@ impl Reach {
         Self { destinations, ports, members: Some(members) }
     }
 
-    /// The reach of a node without a cluster.
+    /// Creates a policy that knows no cluster members.
     #[cfg(test)]
     pub(crate) fn to(destinations: Destinations) -> Self {
         Self { destinations, ..Self::default() }
     }
 
-    /// Finds the nodes of the cluster. A node whose name cannot be resolved now is not recognised by its address.
+    /// Resolves the cluster's nodes. A node whose name does not currently resolve is not recognized by its address.
     pub(crate) async fn nodes(&self) -> Nodes {
         let members = self.members.as_ref().map(|members| members()).unwrap_or_default();
         let of_nodes: Vec<String> =
@@ -125,8 +125,8 @@ impl Reach {
         Nodes { addresses: addresses.concat(), ports }
     }
 
-    /// Returns whether an address that `host` stands for may be called. `may_be_here` says whether that may be this
-    /// machine.
+    /// Returns whether the node may connect to `address`, which `host` resolved to. `may_be_here` permits loopback
+    /// addresses.
     pub(crate) fn allows(&self, host: &str, address: SocketAddr, nodes: &Nodes, may_be_here: bool) -> bool {
         let ip = plain(address.ip());
         let is_node = (ip.is_loopback() || nodes.addresses.contains(&ip)) && nodes.ports.contains(&address.port());
@@ -141,7 +141,7 @@ impl fmt::Debug for Reach {
 }
 
 impl Callees for Reach {
-    /// Rotators are registered by the first account, which may name this machine.
+    /// Rotators are registered by the first account, which may use loopback addresses.
     fn allowed<'a>(&'a self, host: &'a str, found: Vec<SocketAddr>) -> Choosing<'a> {
         Box::pin(async move {
             let nodes = self.nodes().await;
@@ -159,7 +159,7 @@ mod tests {
         Destinations::parse(Some(&owned(networks)), Some(&owned(hosts)))
     }
 
-    /// Returns whether a provider of a tenant, and one of the first account, may be at that address.
+    /// Returns whether the address is allowed for a tenant's provider and for the first account's, respectively.
     fn allowed(reach: &Reach, host: &str, address: &str) -> [bool; 2] {
         let nodes = Nodes { addresses: vec!["10.0.0.1".parse().unwrap()], ports: vec![7400, 7401] };
         [false, true].map(|may_be_here| reach.allows(host, address.parse().unwrap(), &nodes, may_be_here))
@@ -184,7 +184,7 @@ mod tests {
             ("[::]:443", [false, false]),
             ("224.0.0.1:443", [false, false]),
             ("255.255.255.255:443", [false, false]),
-            // A provider may share a machine with a node, and not its ports.
+            // A provider may share a machine with a node, but not its ports.
             ("10.0.0.1:443", [true, true]),
             ("10.0.0.1:7400", [false, false]),
             ("10.0.0.1:7401", [false, false]),
@@ -213,7 +213,7 @@ mod tests {
             ("a.b.corp.example", "192.0.2.8:443", true),
             ("corp.example", "192.0.2.8:443", false),
             ("evilcorp.example", "192.0.2.8:443", false),
-            // The name of a listed host that stands for something else today.
+            // A listed host name that now resolves to a blocked address.
             ("login.example.com", "169.254.169.254:443", false),
             ("login.example.com", "10.0.0.1:7400", false),
         ] {

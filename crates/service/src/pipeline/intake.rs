@@ -1,8 +1,8 @@
-//! The memory that a node holds for requests, over all connections.
+//! Limits the memory that a node uses for in-flight requests, across all connections.
 //!
-//! A request counts from its head until its response. Its body counts as it arrives, not as announced, so a client that
-//! announces much and sends nothing takes nothing from others. Large bodies can use only a part of the memory, so they
-//! cannot block reads. The sender is not yet authenticated, so each source address has a share.
+//! A request is charged from its headers until its response. Its body is charged as it arrives, not as announced, so a
+//! client that announces a large body and sends nothing costs others nothing. Large bodies can use only part of the
+//! memory, so they cannot block reads. The sender is not yet authenticated, so each source address has a share.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -15,7 +15,7 @@ use types::{ApiError, ErrorCode, limits};
 const SOURCE_SHARE_PERCENT: u8 = 90;
 const FULL: &str = "The node holds as many requests as it can. Nothing was changed.";
 
-/// The memory that requests may use. Clones share it.
+/// The memory budget for in-flight requests. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Intake {
     all: FairPool<Option<Source>>,
@@ -31,14 +31,14 @@ impl Default for Intake {
 }
 
 impl Intake {
-    /// Admits a request from `peer` that announces a body of so many bytes.
+    /// Admits a request from `peer` that announces a body of `announced` bytes.
     ///
     /// # Errors
-    /// ServiceUnavailable if the memory or the peer's share is exhausted. The body should not be read then.
+    /// `ServiceUnavailable` if the memory or the peer's share is exhausted. The body should not be read in that case.
     pub fn begin(&self, peer: Option<IpAddr>, announced: u64) -> Result<Held, ApiError> {
         let source = peer.map(Source::from);
         let announced = usize::try_from(announced).unwrap_or(usize::MAX).min(limits::REQUEST_BODY_BYTES);
-        // The announced bytes are only tested here. They are charged as they arrive.
+        // The announced size is only checked here. Bytes are charged as they arrive.
         let mut all = self.all.try_acquire(source, limits::REQUEST_OVERHEAD_BYTES + announced).map_err(full)?;
         all.shrink(announced);
         if announced > limits::SMALL_BODY_BYTES {
@@ -48,13 +48,13 @@ impl Intake {
         Ok(Held(Arc::new(Mutex::new(charge))))
     }
 
-    /// Returns the bytes that are held now.
+    /// Returns the number of bytes in use.
     pub fn held(&self) -> usize {
         self.all.in_use()
     }
 }
 
-/// The memory of one request. It is released when the last clone is dropped.
+/// The memory charged to one request. It is released when the last clone is dropped.
 #[derive(Clone)]
 pub struct Held(Arc<Mutex<Charge>>);
 

@@ -1,18 +1,19 @@
-//! A cache of opened keys, so that a request does not open them again.
+//! A cache of decrypted keys, so that each request does not have to decrypt them again.
 //!
-//! Opened material outlives the disabling of its key here, so this cache never decides whether a key may be used: the
-//! vault asks the state of the request, which has passed the read barrier. Material is dropped when the end of its
-//! key's use is applied, and once more after the time of a request that may have opened it in between.
+//! Cached material can outlive the disabling of its key, so this cache never decides whether a key may be used. The
+//! vault checks the request's state, which has passed the read barrier. Material is evicted when the change that makes
+//! its key unusable is applied, and again after the request deadline, in case an in-flight request cached it in
+//! between.
 
 use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// Things that were opened, by name and by the log index of their last change.
+/// Decrypted values, keyed by name and by the log index of their last change.
 ///
-/// An entry answers only for the index that it was opened at, so a change is seen by every state that holds it. What
-/// is replaced or evicted is dropped, and zeroed by its own type, once the last request lets go of it.
+/// An entry matches only the index at which it was decrypted, so every state that includes a change sees it. A replaced
+/// or evicted value is dropped, and zeroized by its own type, when the last request releases it.
 pub(crate) struct Opened<K, V> {
     entries: RwLock<HashMap<K, Entry<V>>>,
     capacity: usize,
@@ -24,15 +25,11 @@ struct Entry<V> {
 }
 
 impl<K: Clone + Eq + Hash, V> Opened<K, V> {
-    /// Keeps at most `capacity` entries.
     pub(crate) fn new(capacity: usize) -> Self {
         Self { entries: RwLock::default(), capacity }
     }
 
-    /// The thing of that name as of `changed_at`, opened if need be.
-    ///
-    /// # Errors
-    /// Whatever `open` answers; failures are not kept.
+    /// Returns the value for `name` as of `changed_at`, calling `open` on a miss. Errors are not cached.
     pub(crate) fn get_or_open<Q, E>(
         &self,
         name: &Q,
@@ -53,7 +50,6 @@ impl<K: Clone + Eq + Hash, V> Opened<K, V> {
         Ok(value)
     }
 
-    /// Drops the entries that are not to be kept.
     pub(crate) fn retain(&self, keep: impl Fn(&K, &V) -> bool) {
         self.entries.write().unwrap_or_else(PoisonError::into_inner).retain(|name, entry| keep(name, &entry.value));
     }
@@ -65,7 +61,7 @@ impl<K: Clone + Eq + Hash, V> Opened<K, V> {
 
     fn keep(&self, name: K, entry: Entry<V>) {
         let mut entries = self.entries.write().unwrap_or_else(PoisonError::into_inner);
-        // A request on an older state must not push out what newer ones use.
+        // A request on an older state must not evict a newer entry.
         if entries.get(&name).is_some_and(|kept| kept.changed_at > entry.changed_at) {
             return;
         }

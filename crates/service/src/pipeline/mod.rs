@@ -1,5 +1,5 @@
-//! The door: every request goes throttle -> authenticate -> shape -> authorize -> act -> record, and there is no other
-//! way in.
+//! The request pipeline: throttle -> authenticate -> validate -> authorize -> execute -> audit. No request can bypass
+//! it.
 
 pub(crate) mod audit;
 pub(crate) mod authenticate;
@@ -51,7 +51,7 @@ use vault::Vault;
 const SEALED: &str = "The node is sealed.";
 const KEEPS_CHANGING: &str = "What the request is about keeps changing. Nothing was changed.";
 
-/// All that stands between a front and the state.
+/// The request pipeline: everything between a frontend and the replicated state.
 pub(crate) struct Pipeline<R> {
     pub(crate) replicated: R,
     pub(crate) regions: Vec<Region>,
@@ -110,12 +110,12 @@ impl<R: Replicated> Pipeline<R> {
         }
     }
 
-    /// Barrier that seals this node's own proposals.
+    /// Returns the encryption barrier that encrypts this node's proposals.
     pub(crate) fn barrier(&self) -> &Barrier {
         &self.barrier
     }
 
-    /// The same barrier, for work that outlasts a request.
+    /// Returns an owned handle to the encryption barrier, for work that outlives a request.
     pub(crate) fn shared_barrier(&self) -> Arc<Barrier> {
         self.barrier.clone()
     }
@@ -124,16 +124,17 @@ impl<R: Replicated> Pipeline<R> {
         &self.vault
     }
 
-    /// Drops what was opened of keys that may not be used any more, those of access too.
+    /// Evicts cached key material of KMS keys and access keys that may no longer be used.
     pub(crate) fn forget_unusable(&self, state: &State) {
         self.vault.forget_unusable(state);
         self.authenticator.forget_unusable(state);
     }
 
-    /// Lets a request in, for as long as the answer is kept.
+    /// Admits a request. It counts as in flight until the returned permit is dropped.
     ///
     /// # Errors
-    /// Throttling after too many failures, ServiceUnavailable when too much is in flight, or the node has been sealed.
+    /// Throttling after too many authentication failures; ServiceUnavailable if too many requests are in flight or the
+    /// node is sealed.
     pub(crate) fn enter(&self, caller: &Caller) -> Result<Turn<'_>, ApiError> {
         if (self.is_sealed)() {
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, SEALED));
@@ -141,12 +142,12 @@ impl<R: Replicated> Pipeline<R> {
         self.throttle.enter(caller, || self.knows(caller))
     }
 
-    /// Tells whether this node's own state has the credential. Nothing is proved by that.
+    /// Returns whether this node's local state recognizes the credential. Does not authenticate the caller.
     fn knows(&self, caller: &Caller) -> bool {
         self.authenticator.knows(&caller.credential, &self.replicated.local_state().state)
     }
 
-    /// Has a request written down before its caller is proved, if this node knows the credential.
+    /// Writes an audit intent record before authentication, if this node recognizes the credential.
     fn begin(&self, caller: &Caller, call: &mut dyn DynUseCase, record: &mut OpenRecord<'_>) {
         if !IS_AUDITED || !self.recording.trail.has_beginnings() {
             return;
@@ -158,7 +159,7 @@ impl<R: Replicated> Pipeline<R> {
         }
     }
 
-    /// The answer to a request that names no principal.
+    /// Counts a request without a credential. Returns `error`, or Throttling if its address has failed too often.
     pub(crate) fn nameless(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
         self.throttle.nameless(peer, error)
     }
@@ -167,7 +168,7 @@ impl<R: Replicated> Pipeline<R> {
         OpenRecord::new(&self.recording, action, caller)
     }
 
-    /// Runs a reading use case as a test asks for it.
+    /// Runs a read use case directly, for tests.
     #[cfg(test)]
     pub(crate) async fn read<U: Read>(&self, caller: &Caller, input: U::Input) -> Result<Answer<U::Output>, ApiError> {
         let mut call = Call::<U>::new(input);
@@ -175,7 +176,7 @@ impl<R: Replicated> Pipeline<R> {
         call.answered(answer)
     }
 
-    /// Runs a writing use case.
+    /// Runs a write use case.
     pub(crate) async fn write<U: Write>(
         &self,
         caller: &Caller,
@@ -186,10 +187,10 @@ impl<R: Replicated> Pipeline<R> {
         call.answered(answer)
     }
 
-    /// Lets a use case read one state that has passed the barrier, the data excepted that may be older.
+    /// Runs a read on one snapshot taken after the read barrier. Only data covered by a relaxed read may be older.
     ///
     /// # Correctness
-    /// A relaxed read is authenticated and authorized on a state that is as fresh as that of any other read.
+    /// A relaxed read is authenticated and authorized against state that is as fresh as for any other read.
     pub(crate) async fn run_read(&self, caller: &Caller, call: &mut dyn DynRead) -> Result<Answer<()>, ApiError> {
         let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
         let result = self.read_recorded(caller, call, &mut record).await;
@@ -199,7 +200,7 @@ impl<R: Replicated> Pipeline<R> {
         record.end(result).await
     }
 
-    /// Runs a read under a record that the caller opens and ends.
+    /// Runs a read under an audit record that the caller opens and completes.
     pub(crate) async fn read_recorded(
         &self,
         caller: &Caller,
@@ -219,8 +220,8 @@ impl<R: Replicated> Pipeline<R> {
                 let (ctx, age) = self.stale_view(caller, max_age, record).await?;
                 (ctx, Some(age))
             }
-            // A lease would spare nothing that identity does not need in any case. And a caller is known before
-            // it is told an error.
+            // A lease saves nothing, because authentication needs the read barrier anyway. An invalid consistency value
+            // is reported only after authentication.
             Ok(Some(Relaxation::Lease) | None) | Err(_) => (self.view_past_barrier(caller, record).await?, None),
         };
         self.throttle.charge(&ctx.principal, caller.arrived)?;
@@ -230,7 +231,7 @@ impl<R: Replicated> Pipeline<R> {
         let mut ctx = ctx.abroad(action, call.target()?).unwrap_or(ctx);
         let mut age = age;
         if age.is_some() && rests_on_tags(&ctx, call.target()?) {
-            // To others tags are data, which may be old; here they decide what the caller is to the secret.
+            // Tags are normally data that may be stale, but here authorization depends on them.
             let newer = self.view_past_barrier(caller, record).await?;
             (ctx, age) = (newer.abroad(action, call.target()?).unwrap_or(newer), None);
         }
@@ -241,12 +242,12 @@ impl<R: Replicated> Pipeline<R> {
         Ok(Answer { output: (), applied_index: ctx.published.applied_index, age })
     }
 
-    /// Lets a use case write.
+    /// Runs a write.
     ///
     /// # Correctness
-    /// It plans on this node's own state, which may be behind. That is safe because `apply` refuses a command whose
-    /// grounds have changed since `decided_at`, and because a refusal, or an answer without a command, is only given
-    /// on a state that has passed the barrier.
+    /// The write is planned on this node's local state, which may be stale. That is safe because `apply` rejects a
+    /// command whose preconditions have changed since `decided_at`, and because an error, or a response without a
+    /// command, is returned only from a snapshot taken after the read barrier.
     pub(crate) async fn run_write(&self, caller: &Caller, call: &mut dyn DynWrite) -> Result<Answer<()>, ApiError> {
         let mut record = self.open_record(call.action(), caller).of_operation(call.operation());
         let result = self.write_recorded(caller, call, &mut record).await;
@@ -256,7 +257,7 @@ impl<R: Replicated> Pipeline<R> {
         record.end(result).await
     }
 
-    /// Runs a writing use case as the last part of a request whose record is already open.
+    /// Runs a write use case as the last phase of a request whose audit record is already open.
     pub(crate) async fn write_within<U: Write>(
         &self,
         caller: &Caller,
@@ -270,7 +271,7 @@ impl<R: Replicated> Pipeline<R> {
         Ok(answer)
     }
 
-    /// Runs a write under a record that the caller opens and ends.
+    /// Runs a write under an audit record that the caller opens and completes.
     pub(crate) async fn write_recorded(
         &self,
         caller: &Caller,
@@ -282,16 +283,16 @@ impl<R: Replicated> Pipeline<R> {
         self.begin(caller, call, record);
         record.hasten().await;
         let (mut ctx, mut past_barrier) = match self.context(caller, self.replicated.local_state(), record) {
-            // `apply` knows which policies look at tags, but for those that a session was begun with.
-            // Nor does it know of signing out.
+            // `apply` knows which policies depend on tags, except for session policies. It does not know about console
+            // sign-outs either.
             Ok(ctx) if !ctx.session_rests_on_tags() && !matches!(caller.credential, Credential::Console(_)) => {
                 (ctx, false)
             }
-            // Or the caller may be newer than this node's state.
+            // Also, the caller may be too new for this node's local state.
             Ok(_) | Err(_) => (self.view_past_barrier(caller, record).await?, true),
         };
         self.throttle.charge(&ctx.principal, caller.arrived)?;
-        // A write has no use for one, and yet it must not be misspelt.
+        // Writes ignore the consistency header but reject an invalid value.
         consistency(caller)?;
         call.parse(&ctx.namespace, record)?;
 
@@ -310,7 +311,7 @@ impl<R: Replicated> Pipeline<R> {
                     }
                     (Err(refusal), _) => Some(refusal),
                 },
-                // Its outcome shows when the request is planned again.
+                // The outcome becomes visible when the request is planned again.
                 Ok(Plan::Prepare(command)) => self.propose(here, command).await?.0.err(),
                 Ok(Plan::Refuse(command, error)) => match self.propose(&ctx, command).await?.0 {
                     Ok(_) | Err(Refusal::Api(_)) => return Err(error),
@@ -320,7 +321,7 @@ impl<R: Replicated> Pipeline<R> {
                     return Ok(Answer { output: (), applied_index: ctx.published.applied_index, age: None });
                 }
                 Err(error) if past_barrier => return Err(error),
-                // This node may be behind.
+                // This node's state may be stale.
                 Ok(Plan::Answer(())) | Err(_) => None,
             };
             if let Some(error) = refusal.and_then(|refusal| call.refused(refusal, here)) {
@@ -328,7 +329,7 @@ impl<R: Replicated> Pipeline<R> {
             }
             let newer = self.view_past_barrier(caller, record).await?;
             if newer.namespace != ctx.namespace {
-                // The request was parsed for another account than the caller now has.
+                // The caller's account has changed since the request was parsed.
                 break;
             }
             ctx = newer;
@@ -337,14 +338,14 @@ impl<R: Replicated> Pipeline<R> {
         Err(ApiError::new(ErrorCode::ServiceUnavailable, KEEPS_CHANGING))
     }
 
-    /// Confirms the sender of a request, before anything large is made of what was sent.
+    /// Authenticates the caller before any large request body is decoded.
     ///
-    /// The use case authenticates its caller again, on the state that it answers from. A refusal is recorded where the
+    /// The use case authenticates the caller again, on the snapshot that it serves from. A rejection is audited if the
     /// operation is known.
     ///
     /// # Errors
-    /// Those of [`Self::enter`] and of authentication; ServiceUnavailable without a quorum, for callers whom this node
-    /// does not know.
+    /// Errors from [`Self::enter`] and authentication; ServiceUnavailable if this node does not know the caller and has
+    /// no quorum.
     pub(crate) async fn prove(
         &self,
         operation: Option<(&'static Operation, Action)>,
@@ -366,7 +367,7 @@ impl<R: Replicated> Pipeline<R> {
         if authenticate(&self.replicated.local_state().state).is_ok() {
             return Ok(());
         }
-        // This node may be behind.
+        // This node's state may be stale.
         let published = self.replicated.read_barrier(deadline(caller)).await;
         let published = published.map_err(no_quorum)?;
         let result = authenticate(&published.state);
@@ -377,7 +378,8 @@ impl<R: Replicated> Pipeline<R> {
         result
     }
 
-    /// Refuses a request that no use case can take, with `error`, or with what is wrong with its caller.
+    /// Rejects a request that no use case can handle. Returns `error`, unless the caller fails authentication or is
+    /// throttled.
     pub(crate) async fn refuse<T>(
         &self,
         operation: &'static Operation,
@@ -402,7 +404,7 @@ impl<R: Replicated> Pipeline<R> {
         Err(error)
     }
 
-    /// Proposes what was planned on `ctx`, and says what it came to at which log index.
+    /// Proposes a command that was planned on `view`, and returns its outcome and log index.
     pub(crate) async fn propose(&self, ctx: &RequestContext<'_>, command: Command) -> Result<(Outcome, u64), ApiError> {
         let proposal = Proposal {
             id: ProposalId::new(ctx.published.applied_index, key_service::random()),
@@ -414,10 +416,10 @@ impl<R: Replicated> Pipeline<R> {
         Ok((receipt.outcome, receipt.index))
     }
 
-    /// A view that holds what this request has changed.
+    /// Returns a request context that includes this request's write.
     ///
     /// # Errors
-    /// OutcomeUnknown: that it was changed is certain, what it is now is not.
+    /// OutcomeUnknown: the write was applied, but the resulting state could not be read.
     async fn view_of_change<'a>(
         &'a self,
         caller: &'a Caller,
@@ -426,7 +428,7 @@ impl<R: Replicated> Pipeline<R> {
         self.view_past_barrier(caller, record).await.map_err(|_| ErrorCode::OutcomeUnknown.into())
     }
 
-    /// The caller on a state that holds every write acknowledged before now.
+    /// Authenticates the caller on a snapshot that includes every write acknowledged so far.
     pub(crate) async fn view_past_barrier<'a>(
         &'a self,
         caller: &'a Caller,
@@ -436,8 +438,8 @@ impl<R: Replicated> Pipeline<R> {
         self.current_view(caller, published, record)
     }
 
-    /// The caller on a state that holds every change of identity, policy and keys acknowledged before now, and all
-    /// else up to some age.
+    /// Authenticates the caller on a snapshot that includes every identity, policy and key change acknowledged so far.
+    /// Other data may be up to `max_age` old.
     async fn stale_view<'a>(
         &'a self,
         caller: &'a Caller,
@@ -449,7 +451,7 @@ impl<R: Replicated> Pipeline<R> {
         Ok((self.current_view(caller, stale.published, record)?, stale.age))
     }
 
-    /// The caller on a state whose identities are those of now.
+    /// Authenticates the caller on a snapshot whose identities are up to date.
     pub(crate) fn current_view<'a>(
         &'a self,
         caller: &'a Caller,
@@ -457,14 +459,14 @@ impl<R: Replicated> Pipeline<R> {
         record: &mut OpenRecord<'_>,
     ) -> Result<RequestContext<'a>, ApiError> {
         let ctx = self.context(caller, published, record);
-        // Only here: a state that is behind fails those whom it does not know yet.
+        // Count failures only here: a stale snapshot would also reject valid callers that it does not know yet.
         if record.principal.is_none() && ctx.as_ref().is_err_and(is_failed_authentication) {
             self.throttle.failed(caller);
         }
         ctx
     }
 
-    /// The caller on that state.
+    /// Authenticates the caller on the given snapshot.
     pub(crate) fn context<'a>(
         &'a self,
         caller: &'a Caller,
@@ -491,7 +493,7 @@ impl<R: Replicated> Pipeline<R> {
         Ok(ctx)
     }
 
-    /// The cluster's own view of a state. No principal is authenticated or authorized for it.
+    /// Returns a request context for the system principal, without authentication or authorization.
     pub(crate) fn own_view<'a>(
         &'a self,
         caller: &'a Caller,
@@ -563,7 +565,7 @@ pub(crate) fn not_proposed(error: ProposeError) -> ApiError {
     }
 }
 
-/// The error for a read barrier that has failed.
+/// Returns the error for a failed read barrier.
 pub(crate) fn no_quorum(_: NoQuorum) -> ApiError {
     let message = "This node has no quorum: it finds no leader that a quorum follows, or cannot catch up with the leader \
                    in time. Nothing was changed.";

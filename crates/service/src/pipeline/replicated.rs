@@ -1,4 +1,4 @@
-//! The replicated state as the use cases see it: the part of consensus that they need.
+//! The interface to consensus that the API operations depend on.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -8,31 +8,32 @@ use consensus::{NoQuorum, Proposal, ProposeError, Published, Receipt, Replica, R
 use futures_util::future::BoxFuture;
 use types::{NodeId, Timestamp};
 
-/// A state that many nodes keep.
+/// A replicated state machine.
 pub(crate) trait Replicated: Send + Sync {
-    /// The state as this node has it now, which may be behind.
+    /// Returns this node's current state, which may be stale.
     fn local_state(&self) -> Arc<Published>;
 
-    /// The members of the cluster. The default knows only those whose start is recorded in the state.
+    /// Returns the cluster's members. The default implementation knows only nodes whose startup is recorded in the
+    /// state.
     fn member_ids(&self) -> Vec<NodeId> {
         self.local_state().state.nodes().collect()
     }
 
-    /// The term in which this node leads, as far as it knows; `None` if another one does.
+    /// Returns the Raft term if this node believes that it is the leader.
     fn leading_term(&self) -> Option<u64>;
 
-    /// A state that holds every write acknowledged before this call, on any node.
+    /// Returns a state that includes every write acknowledged on any node before this call.
     fn read_barrier(&self, deadline: Instant) -> impl Future<Output = Result<Arc<Published>, NoQuorum>> + Send;
 
-    /// A state that holds every change of identity, policy and keys acknowledged before this call, and every other
-    /// write acknowledged `max_age` before it.
+    /// Returns a state that includes every identity, policy and key change acknowledged before this call, and every
+    /// other write acknowledged at least `max_age` before it.
     fn read_stale(
         &self,
         max_age: Duration,
         deadline: Instant,
     ) -> impl Future<Output = Result<StaleState, NoQuorum>> + Send;
 
-    /// The time upon which the clocks of a quorum agree with this node's, if it leads.
+    /// Returns the current time if this node is the leader and the clocks of a quorum agree with its own.
     fn agreed_time(&self) -> impl Future<Output = Option<Timestamp>> + Send;
 
     /// Proposes a command and waits for its outcome.
@@ -54,7 +55,7 @@ impl<R: Replicated> Members for R {
     }
 }
 
-/// Proposes commands. It lives as long as the node, and need not know the type of the replicated state.
+/// A type-erased [`Replicated::propose`] that lives as long as the node.
 pub(crate) type Propose = dyn Fn(Proposal, Instant) -> BoxFuture<'static, Result<Receipt, ProposeError>> + Send + Sync;
 
 pub(crate) fn proposer<R: Replicated + Clone + 'static>(replicated: R) -> Box<Propose> {

@@ -1,15 +1,14 @@
-//! Ids of requests: UUIDs that differ in few bytes.
+//! Request IDs: UUIDs that differ in only a few bytes, so that they compress well.
 //!
-//! Each record of the audit trail has one. Sixteen random bytes would be a third of its room in the archive.
+//! Every audit record has one, and sixteen random bytes would take a third of a record's space in the archive.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Gives each count another place among the last two bytes, since it is odd. So an id does not show how many came
-/// before it.
+/// An odd multiplier, which permutes the counter's last two bytes so that an ID does not show how many preceded it.
 const SPREAD: u16 = 40_503;
 
-/// The id of a new request: the UUID of this process, with the number of the request in its last six bytes.
+/// Returns a new request ID: this process's UUID, with a request counter in the last six bytes.
 pub fn new_request_id() -> [u8; 16] {
     static PROCESS: LazyLock<[u8; 16]> = LazyLock::new(new_uuid);
     static COUNT: AtomicU64 = AtomicU64::new(0);
@@ -21,7 +20,7 @@ pub fn new_request_id() -> [u8; 16] {
     id
 }
 
-/// A random UUID (version 4).
+/// Generates a random (version 4) UUID.
 pub(crate) fn new_uuid() -> [u8; 16] {
     let mut id = key_service::random::<16>();
     id[6] = id[6] & 0x0f | 0x40;

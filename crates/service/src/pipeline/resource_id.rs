@@ -12,14 +12,14 @@ use super::validate::Constraints;
 /// The secret that a request names.
 #[derive(Debug)]
 pub(crate) struct SecretTarget {
-    /// The `SecretId` as the caller wrote it.
+    /// The `SecretId` as given in the request.
     pub(crate) given: String,
     /// The secret's name or ARN.
     pub(crate) id: SecretId,
 }
 
 impl SecretTarget {
-    /// The account that a full ARN names.
+    /// Returns the owning account, if the secret was named by its full ARN.
     pub(crate) fn owner(&self) -> Option<AccountId> {
         match &self.id {
             SecretId::Arn(arn) => arn.account(),
@@ -28,7 +28,7 @@ impl SecretTarget {
     }
 }
 
-/// The secret that a request names, and nothing else.
+/// Parses a request whose only field is a `SecretId`.
 pub(crate) fn secret_target(secret_id: Option<String>, namespace: &Namespace) -> Result<SecretTarget, ApiError> {
     let mut constraints = Constraints::default();
     let secret_id = take_secret_id(&mut constraints, secret_id);
@@ -36,12 +36,11 @@ pub(crate) fn secret_target(secret_id: Option<String>, namespace: &Namespace) ->
     target(secret_id, namespace)
 }
 
-/// Takes the `SecretId` of an input.
 pub(crate) fn take_secret_id(constraints: &mut Constraints, given: Option<String>) -> String {
     constraints.required("secretId", given, 1..=limits::SECRET_ID_CHARS)
 }
 
-/// The secret that a `SecretId` names.
+/// Parses a `SecretId`.
 pub(crate) fn target(given: String, namespace: &Namespace) -> Result<SecretTarget, ApiError> {
     let id = SecretId::parse(&given, namespace).map_err(invalid_name)?;
     Ok(SecretTarget { given, id })
@@ -51,52 +50,49 @@ pub(crate) fn invalid_name(error: types::names::NameError) -> ApiError {
     ApiError::new(ErrorCode::Validation, error.to_string())
 }
 
-/// AWS's name for the default key where the key of a secret is named.
+/// AWS's alias for the default key.
 pub(crate) const DEFAULT_ALIAS: &str = "alias/aws/secretsmanager";
 
 /// The key that a request names.
 #[derive(Debug)]
 pub(crate) struct KeyTarget {
-    /// The `KeyId` as the caller wrote it.
+    /// The `KeyId` as given in the request.
     pub(crate) given: String,
-    /// The name of the key, in the region of the request.
+    /// The key's ID or alias, in the request's region.
     pub(crate) name: KeyName,
-    /// The account that an ARN names; the caller's own where there is none.
+    /// The account from the ARN, or the caller's account if there is no ARN.
     pub(crate) account: AccountId,
 }
 
 impl KeyTarget {
-    /// The account and region of the key, if it exists.
+    /// Returns the account and region in which to look up the key.
     pub(crate) fn namespace(&self, region: &Region) -> Namespace {
         Namespace { account: self.account, region: region.clone() }
     }
 }
 
-/// A key by one of its names.
+/// A key identifier.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum KeyName {
-    /// By id or ARN.
+    /// From a key ID or key ARN.
     Id(KeyId),
-    /// By alias or the ARN of one.
+    /// From an alias name or alias ARN.
     Alias(AliasName),
 }
 
-/// The ARN of a key.
 pub(crate) fn key_arn(namespace: &Namespace, id: impl fmt::Display) -> String {
     format!("arn:aws:kms:{}:{}:key/{id}", namespace.region, namespace.account)
 }
 
-/// The ARN of an alias, whose name has `alias/` in front.
+/// Formats an alias ARN. `name` must include the `alias/` prefix.
 pub(crate) fn alias_arn(namespace: &Namespace, name: impl fmt::Display) -> String {
     format!("arn:aws:kms:{}:{}:{name}", namespace.region, namespace.account)
 }
 
-/// The refusal for an alias that does not exist.
 pub(crate) fn no_alias(namespace: &Namespace, name: impl fmt::Display) -> ApiError {
     not_found(format!("Alias {} is not found.", alias_arn(namespace, name)))
 }
 
-/// The refusal for a key that does not exist.
 pub(crate) fn no_key(namespace: &Namespace, id: impl fmt::Display) -> ApiError {
     not_found(format!("Key '{}' does not exist", key_arn(namespace, id)))
 }
@@ -105,12 +101,9 @@ pub(crate) fn not_found(message: String) -> ApiError {
     ApiError::new(ErrorCode::NotFound, message)
 }
 
-/// The key that a request names.
-///
-/// # Errors
-/// NotFound.
+/// Resolves a key ID or alias, or fails with `NotFound`.
 pub(crate) fn find<'a>(target: &KeyTarget, ctx: &'a RequestContext<'_>) -> Result<&'a Arc<EncryptionKey>, ApiError> {
-    // Another account's is there only for a request that was let into that account.
+    // Another account's key is visible only to a request that was admitted to that account.
     let is_here = target.account == ctx.namespace.account;
     let namespace = || target.namespace(&ctx.namespace.region);
     match &target.name {
@@ -130,8 +123,8 @@ pub(crate) fn of_alias<'a>(name: &AliasName, ctx: &'a RequestContext<'_>) -> Opt
     named.or_else(|| unnamed_default(ctx).filter(|_| name.as_str() == DEFAULT_ALIAS))
 }
 
-/// The default key that the cluster was started with, where no alias in the state names one. It goes by AWS's alias in
-/// every region.
+/// Returns the default key created at cluster initialization, unless the state has a default alias for this namespace.
+/// That key appears under AWS's default alias in every region.
 pub(crate) fn unnamed_default<'a>(ctx: &'a RequestContext<'_>) -> Option<&'a Arc<EncryptionKey>> {
     let alias = AliasName::parse(DEFAULT_ALIAS).ok()?;
     if ctx.state().alias(&ctx.namespace, &alias).is_some() {

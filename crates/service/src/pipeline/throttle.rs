@@ -1,25 +1,24 @@
-//! Throttling: which requests a node takes when it has more to do than it can.
+//! Rate limiting and admission control: which requests a node accepts under overload.
 //!
-//! * **A share under contention.** Up to [`limits::CONTENDED_REQUESTS`] requests in flight, no request is held back.
-//!   Above that, every active principal has the same right to what the node really serves. Each principal has a token
-//!   bucket, which is filled by the node's own progress and not by a clock: whenever as many requests were let in as
-//!   there are active principals, each of them gets one turn. A principal that took more than its turns is throttled
-//!   until the queue is short again; one that took less never is. A principal that is alone has all turns. A fixed rate
-//!   would have to be guessed, and would be wrong on every machine but one.
-//! * **A ceiling**, if the operator sets one: requests a second of one principal on this node. It is off by default.
-//! * **Failed authentications** have two buckets: one for the address, and one for the address together with the
-//!   credential. An empty bucket refuses a request before its signature is checked, right signatures too, so guessing
-//!   is slow. Counted by credential alone, anybody could shut the owner of a credential out by failing in its name.
-//!   Counted by address alone, one broken pod would shut out its neighbours; so an address that fails much is refused
-//!   only with credentials that this node does not know. The claims in a token of an identity provider count like a
-//!   credential, which is known if the provider has vouched for it before.
-//! * **Requests in flight** are bounded for all principals together.
+//! * **Fair share under contention.** With up to [`limits::CONTENDED_REQUESTS`] requests in flight, nothing is
+//!   throttled. Above that, all active principals get an equal share of the node's actual throughput. Each principal
+//!   has a token bucket that is refilled by the node's progress instead of a clock: each time the node admits as many
+//!   requests as there are active principals, every principal gains one token. A principal that exceeds its share is
+//!   throttled until the queue is short again, and one that stays within it never is. A lone principal gets the whole
+//!   node. A fixed rate would have to be guessed, and would be wrong on most machines.
+//! * **An optional ceiling** on requests per second, per principal and node. It is off by default.
+//! * **Failed authentications** are counted in two buckets: one per address, and one per address and credential. An
+//!   empty bucket rejects requests before their signatures are verified, including valid ones, which makes guessing
+//!   slow. Counting by credential alone would let anyone lock out its owner. Counting by address alone would let one
+//!   broken pod lock out its neighbours, so an address with many failures is rejected only for credentials that this
+//!   node does not know. The claims of a web identity token count as a credential, which is known once a token with
+//!   those claims has been verified.
+//! * **Requests in flight** are bounded across all principals.
 //!
-//! Buckets are found by a keyed hash, and their number is bounded. The fullest bucket makes room for a new one, since
-//! it says least.
+//! Buckets are indexed by a keyed hash, and their number is bounded. The fullest bucket is evicted first, since it
+//! carries the least information.
 //!
-//! All of this costs a request about 0.1 us, and 0.2 us once any authentication has failed. The locks are spread over
-//! shards.
+//! The overhead is about 0.1 us per request, or 0.2 us once any authentication has failed. The locks are sharded.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -35,30 +34,29 @@ use types::{ApiError, ErrorCode, Principal, limits};
 use super::caller::{Caller, Credential};
 
 const BUSY: &str = "The node has as many requests under way as it can. Nothing was changed.";
-/// One request of a principal, in units of progress.
+/// The cost of one request, in units of progress.
 const TURN: u64 = 1 << 20;
-/// Locks that the buckets are spread over.
+/// Number of lock shards for the buckets.
 const SHARDS: usize = 64;
 
-/// So many a second, and so many at once above that.
+/// A token bucket's refill rate and burst size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
-    /// Tokens a second.
     pub per_second: NonZeroU32,
-    /// Tokens in a full bucket.
+    /// Capacity of the bucket, in tokens.
     pub burst: NonZeroU32,
 }
 
-/// The limits that an operator may choose.
+/// The rate limits that an operator can configure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ServiceLimits {
-    /// The ceiling of one principal on one node.
+    /// Maximum request rate of one principal on one node.
     pub requests: Option<Rate>,
-    /// Failed authentications of one credential from one address.
+    /// Maximum rate of failed authentications for one credential from one address.
     pub failures: Option<Rate>,
 }
 
-/// The buckets and counters of one node.
+/// One node's token buckets and counters.
 pub(crate) struct Throttle {
     limits: ServiceLimits,
     begun: Instant,
@@ -67,15 +65,15 @@ pub(crate) struct Throttle {
     active: Active,
     principals: Buckets<Share>,
     failures: Buckets<Bucket>,
-    /// Claims that were vouched for.
+    /// Web identity claims that have been verified before.
     vouched: Buckets<Vouched>,
 }
 
-/// The claims of an identity provider's token, with the address that it came from.
+/// Hash of a web identity token's claims and its source address.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Claim(u64);
 
-/// A request in flight.
+/// Counts a request as in flight until dropped.
 #[derive(Debug)]
 pub(crate) struct Turn<'a>(&'a AtomicUsize);
 
@@ -99,11 +97,11 @@ impl Throttle {
         }
     }
 
-    /// Lets a request in before anything about it is checked. `is_known` says whether this node knows its credential.
-    /// One that has none is not refused for the failures of others: see [`Throttle::nameless`].
+    /// Admits a request before any other check. `is_known` reports whether this node knows the credential. A request
+    /// without a credential is not rejected here for other callers' failures: see [`Throttle::nameless`].
     ///
     /// # Errors
-    /// Throttling after too many failures, ServiceUnavailable when too much is in flight.
+    /// Throttling after too many failed authentications, and ServiceUnavailable if too many requests are in flight.
     pub(crate) fn enter(&self, caller: &Caller, is_known: impl FnOnce() -> bool) -> Result<Turn<'_>, ApiError> {
         if !matches!(caller.credential, Credential::Nothing) {
             self.must_not_guess(caller, || self.credential(caller), is_known)?;
@@ -115,8 +113,8 @@ impl Throttle {
         Ok(turn)
     }
 
-    /// Refuses a credential that has failed too often from this address, and an unknown one from an address that fails
-    /// too much.
+    /// Rejects a credential that has failed too often from this address, and any unknown credential from an address
+    /// with too many failures.
     fn must_not_guess(
         &self,
         caller: &Caller,
@@ -132,7 +130,7 @@ impl Throttle {
         Ok(())
     }
 
-    /// Lets a claim be checked, which costs more than to make it.
+    /// Admits a web identity token for verification, which costs the node more than sending the token costs the caller.
     ///
     /// # Errors
     /// Throttling after too many failures.
@@ -142,27 +140,27 @@ impl Throttle {
         Ok(Claim(name))
     }
 
-    /// Counts a claim that no provider vouches for.
+    /// Counts a token that failed verification.
     pub(crate) fn claim_failed(&self, caller: &Caller, Claim(name): Claim) {
         self.count_failure(caller, name);
     }
 
-    /// Remembers a claim that was vouched for: the failures of others at its address do not shut it out.
+    /// Remembers verified claims, so that other callers' failures from the same address do not lock them out.
     pub(crate) fn claim_held(&self, caller: &Caller, Claim(name): Claim) {
         let now = self.clock(caller.arrived);
         self.vouched.with(name, |vouched| vouched.at = now);
     }
 
-    /// Counts a request whose sender is proved.
+    /// Charges a request to its authenticated principal.
     ///
     /// # Errors
-    /// Throttling when the principal has had its share, or is above its ceiling.
+    /// Throttling if the principal has used up its fair share or exceeds its ceiling.
     pub(crate) fn charge(&self, principal: &Principal, arrived: Instant) -> Result<(), ApiError> {
         let now = self.clock(arrived);
         let contended = self.in_flight.load(Ordering::Relaxed) > limits::CONTENDED_REQUESTS;
         let fair = Meter { cost: TURN, depth: u64::from(limits::SHARE_BURST) * TURN };
         let name = match principal {
-            // A caller that may assume a role chooses the names of its sessions, so they share one bucket.
+            // Callers choose their own session names, so all sessions of a role share one bucket.
             Principal::Session(session) => self.principals.name(&session.role),
             _ => self.principals.name(principal),
         };
@@ -194,7 +192,8 @@ impl Throttle {
         self.failures.with(self.address(caller.peer), |bucket| bucket.take_what_is_there(now, Meter::of_address(rate)));
     }
 
-    /// Counts a request without a credential. Returns `error`, or Throttling when its address has failed too much.
+    /// Counts a request without a credential as a failure. Returns `error`, or Throttling if the address has failed too
+    /// often.
     pub(crate) fn nameless(&self, peer: Option<IpAddr>, error: ApiError) -> ApiError {
         let Some(rate) = self.limits.failures else { return error };
         let now = self.clock(Instant::now());
@@ -217,13 +216,13 @@ impl Throttle {
         self.failures.name(&peer.map(Source::from))
     }
 
-    /// Nanoseconds since the start.
+    /// Returns the nanoseconds since this throttle was created.
     fn clock(&self, at: Instant) -> u64 {
         u64::try_from(at.saturating_duration_since(self.begun).as_nanos()).unwrap_or(u64::MAX)
     }
 }
 
-/// The price of one token and the size of a bucket, in the time that fills it.
+/// The cost of one token and the capacity of a bucket, both in units of the time that refills it.
 #[derive(Clone, Copy)]
 struct Meter {
     cost: u64,
@@ -242,19 +241,19 @@ impl Meter {
     }
 }
 
-/// A token bucket, as the time at which it will be full.
+/// A token bucket, represented by the time at which it will be full.
 #[derive(Clone, Copy, Debug, Default)]
 struct Bucket {
     full_at: u64,
 }
 
 impl Bucket {
-    /// Returns whether a token is missing.
+    /// Returns whether less than one token remains.
     fn is_empty(self, now: u64, meter: Meter) -> bool {
         self.after_one(now, meter) > now.saturating_add(meter.depth)
     }
 
-    /// Takes a token, if there is one.
+    /// Takes a token if one is available, and returns whether it did.
     fn take(&mut self, now: u64, meter: Meter) -> bool {
         let is_there = !self.is_empty(now, meter);
         if is_there {
@@ -263,7 +262,7 @@ impl Bucket {
         is_there
     }
 
-    /// Takes a token or the rest of one: what happened cannot be refused any more.
+    /// Takes a token, or whatever remains of one. This is for events that can no longer be rejected.
     fn take_what_is_there(&mut self, now: u64, meter: Meter) {
         self.full_at = self.after_one(now, meter).min(now.saturating_add(meter.depth));
     }
@@ -276,17 +275,17 @@ impl Bucket {
 /// The buckets of one principal.
 #[derive(Clone, Copy, Debug, Default)]
 struct Share {
-    /// Filled by the node's progress.
+    /// Refilled by the node's progress.
     turns: Bucket,
-    /// Filled by the clock.
+    /// Refilled by the clock.
     ceiling: Bucket,
     seen: Seen,
 }
 
-/// The period in which a principal has last been counted; 0 before.
+/// The last period in which a principal was counted, or 0 if there is none.
 type Seen = u64;
 
-/// Number of principals that have sent requests in this period or the last one.
+/// Counts the principals that sent requests in the current and the previous period.
 #[derive(Debug, Default)]
 struct Active {
     period: AtomicU64,
@@ -295,7 +294,7 @@ struct Active {
 }
 
 impl Active {
-    /// Counts a principal and answers how many there are, itself included.
+    /// Marks a principal as active and returns the number of active principals, including it.
     fn with(&self, seen: &mut Seen, clock: u64) -> u64 {
         let nanos = u64::try_from(limits::SHARE_PERIOD.as_nanos()).unwrap_or(u64::MAX);
         let period = clock / nanos + 1;
@@ -312,7 +311,7 @@ impl Active {
     }
 }
 
-/// The tokens that an entry has lost: the entry that lost least makes room.
+/// Orders entries for eviction: the entry with the lowest value is evicted first.
 trait Taken {
     fn taken(&self) -> u64;
 }
@@ -329,7 +328,7 @@ impl Taken for Share {
     }
 }
 
-/// Time when a claim was last proven.
+/// When the claims were last verified.
 #[derive(Clone, Copy, Debug, Default)]
 struct Vouched {
     at: u64,
@@ -341,7 +340,7 @@ impl Taken for Vouched {
     }
 }
 
-/// At most so many entries, by the hash of their names, behind as many locks as are seldom wanted twice.
+/// A bounded map from hashed keys to entries, sharded to keep lock contention low.
 struct Buckets<V> {
     hasher: RandomState,
     shards: Box<[Mutex<HashMap<u64, V>>]>,
@@ -367,12 +366,12 @@ impl<V: Taken + Default> Buckets<V> {
         self.entries.load(Ordering::Relaxed) == 0
     }
 
-    /// Looks at an entry, or says false of one that is not there: its bucket is full.
+    /// Tests an entry. Returns false if there is none, which is equivalent to a full bucket.
     fn look(&self, name: u64, look: impl FnOnce(&V) -> bool) -> bool {
         self.shard(name).lock().unwrap_or_else(PoisonError::into_inner).get(&name).is_some_and(look)
     }
 
-    /// Works on an entry, made if need be.
+    /// Runs `work` on an entry, creating it if necessary.
     fn with<T>(&self, name: u64, work: impl FnOnce(&mut V) -> T) -> T {
         let mut shard = self.shard(name).lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(entry) = shard.get_mut(&name) {
@@ -451,7 +450,7 @@ mod tests {
         }
     }
 
-    /// A node with more in flight than it has without contention.
+    /// Returns a throttle whose in-flight count is above the contention threshold.
     fn contended() -> Throttle {
         let throttle = Throttle::new(ServiceLimits::default());
         throttle.in_flight.store(limits::CONTENDED_REQUESTS + 1, Ordering::Relaxed);
@@ -484,10 +483,10 @@ mod tests {
             to_modest += admitted(&throttle, &modest, 1);
         }
         assert_eq!(to_modest, 1_000);
-        // The greedy principal has its burst, once because it was alone, and gets half of every turn again.
+        // The greedy principal gets its burst, a second one because it started alone, and then half of the throughput.
         let ahead = 2 * usize::try_from(limits::SHARE_BURST).unwrap() + 100;
         assert!((1_000..=1_000 + ahead).contains(&to_greedy), "{to_greedy}");
-        // As soon as the queue is short, the rest of the node is there for every caller.
+        // Once the queue is short, any caller can use the spare capacity.
         throttle.in_flight.store(0, Ordering::Relaxed);
         assert_eq!(admitted(&throttle, &greedy, 100), 100);
     }
@@ -496,7 +495,7 @@ mod tests {
     fn three_who_ask_for_all_get_a_third_each() {
         let throttle = contended();
         let all: Vec<Principal> = (1..=3).map(principal).collect();
-        // The first asks ten times as often as the others.
+        // The first sends ten times as many requests as the others.
         let mut got = [0; 3];
         for _ in 0..10_000 {
             for ((who, got), times) in all.iter().zip(&mut got).zip([10, 1, 1]) {
@@ -559,10 +558,10 @@ mod tests {
             throttle.failed(&caller(here, "AKIDVICTIM", at(0)));
         }
         assert!(throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(0)), known)));
-        // The same key from elsewhere, and another key from here.
+        // Neither the same key from another address nor another key from this address is affected.
         assert!(!throttled(throttle.enter(&caller(there, "AKIDVICTIM", at(0)), known)));
         assert!(!throttled(throttle.enter(&caller(here, "AKIDOTHER", at(0)), known)));
-        // In time there is one more guess.
+        // The bucket refills over time.
         assert!(!throttled(throttle.enter(&caller(here, "AKIDVICTIM", at(100)), known)));
     }
 
@@ -595,7 +594,7 @@ mod tests {
         assert!(throttled(throttle.enter_claim(&here, &"bad")));
         assert!(!throttled(throttle.enter_claim(&there, &"bad")));
         assert!(!throttled(throttle.enter_claim(&here, &"new")));
-        // Now the address has failed too much: only what is known goes on.
+        // The address now has too many failures, so only known claims are admitted.
         for guess in 0..50 {
             throttle.claim_failed(&here, throttle.enter_claim(&there, &guess).unwrap());
         }

@@ -1,4 +1,4 @@
-//! The two kinds of use cases, and the forms without type parameters in which the door handles them.
+//! The traits for read and write use cases, and the type-erased forms that the request pipeline runs.
 
 use std::future::Future;
 
@@ -13,70 +13,74 @@ use super::authorize::{Action, Authorized, Decision, Target, authorize};
 use super::caller::Answer;
 use super::vault::cannot_encrypt;
 
-/// Types and parsing of a use case.
+/// The types, action and input parser of a use case.
 pub(crate) trait UseCase: 'static {
     type Input: Shown;
     type Request: Target + Send + Sync;
     type Output: Output;
     const ACTION: Action;
 
-    /// Parses the input by [`crate::secrets::validate`].
+    /// Validates the input and converts it to a request.
     fn parse(input: Self::Input, namespace: &Namespace) -> Result<Self::Request, ApiError>;
 }
 
-/// A use case that only reads.
+/// A read-only use case.
 pub(crate) trait Read: UseCase {
-    /// True if its data may be older at the caller's request. Other use cases give fresher data than requested.
+    /// True if the caller may opt in to relaxed consistency. Other use cases return fresher data than requested.
     const MAY_BE_RELAXED: bool = false;
 
-    /// Answers from one state.
+    /// Computes the response from one snapshot.
     fn act(
         request: Authorized<'_, Self::Request>,
         ctx: &RequestContext<'_>,
     ) -> impl Future<Output = Result<Self::Output, ApiError>> + Send;
 }
 
-/// Plan of a writing use case on one state.
+/// The result of planning a write on one snapshot.
 pub(crate) enum Plan<T> {
-    /// Nothing has to be written.
+    /// Nothing needs to be written. Return this response.
     Answer(T),
-    /// This has to be proposed.
+    /// Propose this command.
     Propose(Command),
-    /// This has to be proposed before the request can be planned: it makes what the request needs.
+    /// Propose this command to create a prerequisite, then plan the request again.
     Prepare(Command),
-    /// This has to be proposed, and then the request is refused.
+    /// Propose this command, then fail the request with this error.
     Refuse(Command, ApiError),
 }
 
 /// A use case that writes.
 pub(crate) trait Write: UseCase {
-    /// Plans on one state. It may be called again on a newer one, so it changes nothing.
+    /// Plans the write on one snapshot. May be called again on a newer one, so it must have no side effects.
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError>;
 
-    /// True if the answer is read from the changed state. That costs a pass of the barrier.
+    /// True if the response is read from the updated state, which costs an extra read barrier.
     const ANSWERS_FROM_STATE: bool = false;
 
-    /// The output for what was applied; `None` when it is not a result of this command. The view is the one that was
-    /// planned on, or, where the answer comes from the state, a newer one that holds the change.
+    /// Builds the response from the apply result. Returns `None` if that result does not belong to this command.
+    ///
+    /// `view` is the snapshot used for planning or, if the response is read from the state, a newer one that includes
+    /// the write.
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output>;
 
-    /// The refusal of a command by a rule of the state, with what the caller needs to know beside it. The code stays.
+    /// Adds context to an error that `apply` returned. Must keep the error code.
     fn refused(refusal: ApiError, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         refusal
     }
 
-    /// The refusal of a key in the words of the operation: those of secrets, unless it is one on keys.
+    /// Maps a KMS key rejection to this operation's error. The default suits operations on secrets; KMS operations
+    /// override it.
     fn refused_by_key(_: KeyRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         cannot_encrypt()
     }
 
-    /// The refusal of a change of an identity in the words of the operation. Only operations on identities make one.
+    /// Maps a rejected identity change to this operation's error. Only IAM operations produce one.
     fn refused_by_identity(_: IdentityRefusal, _: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         ErrorCode::InternalService.into()
     }
 }
 
-/// A use case on its way through the door: what it was asked, then the request, and at last the output.
+/// One invocation of a use case in the request pipeline. Holds the input, then the parsed request, and finally the
+/// output.
 pub(crate) struct Call<U: UseCase> {
     pub(crate) input: Option<U::Input>,
     request: Option<U::Request>,
@@ -89,7 +93,7 @@ impl<U: UseCase> Call<U> {
     }
 
     fn request(&self) -> Result<&U::Request, ApiError> {
-        // The door has it parsed first.
+        // The pipeline always parses the input first.
         self.request.as_ref().ok_or_else(|| ErrorCode::InternalService.into())
     }
 
@@ -103,21 +107,21 @@ impl<U: UseCase> Call<U> {
 pub(crate) trait DynUseCase: Send {
     fn action(&self) -> Action;
 
-    /// The operation; `None` where it has the name of its action.
+    /// Returns the operation, or `None` if it has the same name as its action.
     fn operation(&self) -> Option<&'static Operation> {
         None
     }
 
-    /// Gives the record what it may show of the input. A request that has begun has done so.
+    /// Adds the input's auditable parameters to the audit record. Already done if an intent record was written.
     fn show(&mut self, _record: &mut OpenRecord<'_>) {}
 
-    /// Parses the input, after the record has what it may show of it.
+    /// Adds the input's auditable parameters to the audit record, then parses the input.
     fn parse(&mut self, namespace: &Namespace, record: &mut OpenRecord<'_>) -> Result<(), ApiError>;
 
-    /// The request, once it is parsed.
+    /// Returns the parsed request.
     fn target(&self) -> Result<&dyn Target, ApiError>;
 
-    /// The answer, once there is one.
+    /// Returns the response, once it is available.
     fn output(&self) -> Option<&dyn Output>;
 }
 
@@ -154,11 +158,11 @@ impl<U: UseCase> DynUseCase for Call<U> {
     }
 }
 
-/// A reading use case of any type.
+/// A type-erased read use case.
 pub(crate) trait DynRead: DynUseCase {
     fn may_be_relaxed(&self) -> bool;
 
-    /// Authorizes the request and answers it from one state.
+    /// Authorizes the request and computes the response from one snapshot.
     fn act<'a>(
         &'a mut self,
         ctx: &'a RequestContext<'_>,
@@ -185,17 +189,17 @@ impl<U: Read> DynRead for Call<U> {
     }
 }
 
-/// A writing use case of any type.
+/// A type-erased write use case.
 pub(crate) trait DynWrite: DynUseCase {
-    /// Authorizes the request and plans it on one state. An answer is kept.
+    /// Authorizes and plans the request on one snapshot. Stores the response if nothing needs to be written.
     fn plan(&mut self, ctx: &RequestContext<'_>, trace: &mut Option<Decision>) -> Result<Plan<()>, ApiError>;
 
     fn answers_from_state(&self) -> bool;
 
-    /// Keeps the answer to what was applied.
+    /// Builds and stores the response for the apply result.
     fn applied(&mut self, applied: Applied, ctx: &RequestContext<'_>) -> Result<(), ApiError>;
 
-    /// The error that a refusal stands for; `None` where the request has to be decided again.
+    /// Maps a rejection by `apply` to an error, or returns `None` if the request must be planned again.
     fn refused(&self, refusal: Refusal, ctx: &RequestContext<'_>) -> Option<ApiError>;
 }
 
@@ -220,7 +224,7 @@ impl<U: Write> DynWrite for Call<U> {
     fn applied(&mut self, applied: Applied, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
         let output = U::output(applied, self.request()?, ctx);
         self.output = Some(output.ok_or(ErrorCode::InternalService)?);
-        // It may hold a value.
+        // The request may hold a secret value.
         self.request = None;
         Ok(())
     }

@@ -1,7 +1,8 @@
-//! The vault: it seals values before they are proposed, and opens them after the request was authorized.
+//! Envelope encryption of secret values: encrypts them before they are proposed, and decrypts them after the request is
+//! authorized.
 //!
-//! Each version has a data key of its own, wrapped by the newest material of an encryption key. A command holds
-//! ciphertext, and a fingerprint by which `apply` sees that two requests carried the same value.
+//! Each version has its own data key, wrapped by the newest material of a KMS key. A command carries the ciphertext,
+//! and a fingerprint that lets `apply` recognize two requests with the same value.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use super::key_cache::Opened;
 const CANNOT_ENCRYPT: &str = "Secrets Manager can't encrypt the protected secret text using the provided KMS key.";
 const CANNOT_DECRYPT: &str = "Secrets Manager can't decrypt the protected secret text using the provided KMS key.";
 
-/// Seals and opens values, with the keys that it needs for that kept opened.
+/// Encrypts and decrypts values, and caches the unwrapped keys that it needs.
 pub(crate) struct Vault {
     barrier: Arc<Barrier>,
     materials: Opened<(KeyId, u32), KeyMaterial>,
@@ -32,37 +33,37 @@ pub(crate) struct VersionOf<'a> {
     pub(crate) version: &'a VersionId,
 }
 
-/// The keys that a new version is sealed under.
+/// The KMS keys that a new version is encrypted under.
 pub(crate) struct SealingKeys<'a> {
-    /// The key of the secret.
+    /// The secret's own key.
     pub(crate) own: &'a EncryptionKey,
-    /// The keys of its replicas, one a region.
+    /// The keys of its replicas, one per region.
     pub(crate) replicas: Vec<(Region, &'a EncryptionKey)>,
 }
 
-/// A data key as it lies in the state.
+/// A wrapped data key, as stored in the state.
 #[derive(Clone, Copy)]
 pub(crate) struct Wrapped<'a> {
-    /// The ARN that the value is sealed under.
+    /// The ARN that the ciphertext is bound to.
     pub(crate) arn: &'a SecretArn,
     pub(crate) version: &'a VersionId,
     pub(crate) by: KeyVersion,
     pub(crate) wrapped_key: &'a [u8],
 }
 
-/// The reason why a data key, or the material that has wrapped it, is not opened.
+/// Why a data key, or the key material that wraps it, could not be unwrapped.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Unopened {
-    /// The key is not there or not enabled.
+    /// The KMS key is missing or not enabled.
     Unusable,
-    /// The material is damaged.
+    /// The key material is corrupt.
     Material(Refused),
-    /// The data key is.
+    /// The data key is corrupt.
     DataKey(Refused),
 }
 
 impl Unopened {
-    /// Tells operators of damage. That a key is not enabled is none.
+    /// Logs corruption. An unusable key is not corruption and is not logged.
     pub(crate) fn log(&self, KeyVersion { key, material }: KeyVersion) {
         match self {
             Self::Unusable => {}
@@ -77,10 +78,10 @@ impl Vault {
         Self { barrier, materials: Opened::new(limits::OPENED_KEY_MATERIAL), idempotency: Opened::new(1) }
     }
 
-    /// Seals a new version's value under a key, with a wrap of its data key for each replica whose key can be used.
+    /// Encrypts a new version's value, and also wraps its data key for each replica whose key is usable.
     ///
     /// # Errors
-    /// EncryptionFailure when the key cannot be used, ServiceUnavailable before the cluster has its keys.
+    /// EncryptionFailure if the secret's key is unusable, and ServiceUnavailable until the cluster has its keys.
     pub(crate) fn seal(
         &self,
         state: &State,
@@ -117,10 +118,7 @@ impl Vault {
         })
     }
 
-    /// Opens a version's value by one of its wraps.
-    ///
-    /// # Errors
-    /// DecryptionFailure.
+    /// Decrypts a version's value using one of its wrapped data keys. Fails with DecryptionFailure.
     pub(crate) fn open(
         &self,
         state: &State,
@@ -142,10 +140,10 @@ impl Vault {
             })
     }
 
-    /// Wraps the data key of a version under the newest material of another key, or of its own.
+    /// Rewraps a version's data key under the newest material of `to`, which may be its current key.
     ///
     /// # Errors
-    /// [`Unopened`] when the data key cannot be opened, or the key cannot be used.
+    /// [`Unopened`] if the data key cannot be unwrapped or `to` is unusable.
     pub(crate) fn rewrap(
         &self,
         state: &State,
@@ -157,23 +155,23 @@ impl Vault {
         Ok(material.wrap_data_key(&data_key, &secret_context(wrapped.arn, wrapped.version)).into())
     }
 
-    /// The newest material of a key that is enabled, with its number; `None` when it cannot be used.
+    /// Returns the number and the material of a key's newest version, or `None` if the key is unusable.
     pub(crate) fn usable(&self, key: &EncryptionKey) -> Option<(u32, Arc<KeyMaterial>)> {
         let newest = key.newest_material();
         Some((newest, self.material(key, newest)?))
     }
 
-    /// The material of that number, from 1, of a key that is enabled; `None` when it is not there or does not open.
+    /// Returns an enabled key's material by its 1-based number, or `None` if it is missing or cannot be decrypted.
     ///
     /// # Correctness
-    /// What is kept opened may outlive the disabling of its key. It is the state at hand that says whether it may be
-    /// used.
+    /// Cached material may outlive the disabling of its key. The caller's state, not the cache, decides whether it may
+    /// be used.
     pub(crate) fn material(&self, key: &EncryptionKey, number: u32) -> Option<Arc<KeyMaterial>> {
         let by = KeyVersion { key: key.id, material: number };
         self.opened_material(key, number).inspect_err(|unopened| unopened.log(by)).ok()
     }
 
-    /// Drops the opened material of keys that may not be used any more.
+    /// Evicts the cached material of keys that are no longer usable.
     pub(crate) fn forget_unusable(&self, state: &State) {
         self.materials.retain(|(key, _), _| state.encryption_key(key).is_some_and(|key| key.is_enabled()));
     }
@@ -184,7 +182,7 @@ impl Vault {
         self.materials.get_or_open(&(key.id, number), key.changed_at, open).map_err(Unopened::Material)
     }
 
-    /// The data key of a version.
+    /// Unwraps a version's data key.
     fn data_key(&self, state: &State, wrapped: &Wrapped<'_>) -> Result<DataKey, Unopened> {
         let KeyVersion { key, material } = wrapped.by;
         let material = self.opened_material(state.encryption_key(&key).ok_or(Unopened::Unusable)?, material)?;
@@ -193,7 +191,7 @@ impl Vault {
     }
 
     fn idempotency_key(&self, cluster: &Cluster) -> Result<Arc<IdempotencyKey>, ApiError> {
-        // The key is written once, by the first command of the cluster.
+        // The key is written once, by the cluster's first command.
         let written_at = 0;
         let open = || IdempotencyKey::open(&self.barrier, &cluster.idempotency_key);
         self.idempotency.get_or_open(&(), written_at, open).map_err(|error| {
@@ -203,27 +201,23 @@ impl Vault {
     }
 }
 
-/// The refusal of a key under which a value cannot be sealed.
 pub(crate) fn cannot_encrypt() -> ApiError {
     ApiError::new(ErrorCode::EncryptionFailure, CANNOT_ENCRYPT)
 }
 
-/// The refusal of a value that cannot be opened.
 pub(crate) fn cannot_decrypt() -> ApiError {
     ApiError::new(ErrorCode::DecryptionFailure, CANNOT_DECRYPT)
 }
 
-/// A value in the clear, on its way to the caller.
+/// A decrypted secret value to return to the caller.
 #[derive(Debug)]
 pub enum SecretValue {
-    /// SecretString: UTF-8.
+    /// `SecretString`, in UTF-8.
     String(Plaintext),
-    /// SecretBinary.
     Binary(Plaintext),
 }
 
 impl SecretValue {
-    /// Puts a value together.
     pub const fn new(kind: ValueKind, bytes: Plaintext) -> Self {
         match kind {
             ValueKind::String => Self::String(bytes),
@@ -231,7 +225,6 @@ impl SecretValue {
         }
     }
 
-    /// Kind of the value.
     pub const fn kind(&self) -> ValueKind {
         match self {
             Self::String(_) => ValueKind::String,
@@ -253,14 +246,12 @@ impl SecretValue {
         }
     }
 
-    /// Bytes of the value, owned.
     pub fn into_plaintext(self) -> Plaintext {
         match self {
             Self::String(bytes) | Self::Binary(bytes) => bytes,
         }
     }
 
-    /// Bytes of the value.
     pub const fn plaintext(&self) -> &Plaintext {
         match self {
             Self::String(bytes) | Self::Binary(bytes) => bytes,

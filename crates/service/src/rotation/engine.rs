@@ -1,10 +1,10 @@
-//! The leader's loop for rotations: it follows the state, asks the planner, and starts runs.
+//! The leader's rotation loop: it tracks the state, consults the planner and starts runs.
 //!
-//! Windows count from the moments that leaders stamped on changes, not from log time, which one wrong clock moves for
-//! ever. A moment that lies more than a day ahead counts as long past. A scheduled rotation begins only when the clocks
-//! of a quorum agree that it is due.
+//! Rotation windows are measured from the timestamps that leaders put on changes, not from log time, which a single
+//! wrong clock can advance permanently. A timestamp more than a day in the future is treated as long past. A scheduled
+//! rotation starts only when the clocks of a quorum agree that it is due.
 //!
-//! The leader follows the differences between two states, so a million secrets without rotation cost nothing.
+//! The leader processes only the differences between states, so a million secrets without rotation cost nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -25,16 +25,16 @@ use crate::pipeline::Pipeline;
 use crate::pipeline::audit::rotation_event::{RotationEvent, RotationEventKind};
 use crate::pipeline::replicated::Replicated;
 
-/// Pause between two looks of the leader for rotations that are due.
+/// Interval at which the leader checks for due rotations.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Pause between two looks while more rotations are due than may begin.
+/// Minimum interval between checks while there is a backlog.
 const LOOK_AT_MOST_EVERY: Duration = Duration::from_millis(10);
-/// Greatest lead of a former leader's clock over this one's that is believed.
+/// How far ahead of this node's clock a previous leader's timestamp may be and still be trusted.
 const AHEAD: Duration = Duration::from_hours(24);
-/// Secrets that are looked at before others on the runtime have their turn.
+/// Number of secrets to process before yielding to other tasks.
 const SECRETS_A_TURN: usize = 1_000;
 
-/// Works until the service is gone, whenever this node leads.
+/// Runs until the service is dropped. Rotates only while this node is the leader.
 pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>, settings: RotationSettings) {
     let settings = Arc::new(settings);
     let mut leadership = None::<Leadership>;
@@ -42,7 +42,7 @@ pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>, se
         {
             let Some(pipeline) = pipeline.upgrade() else { return };
             let term = pipeline.replicated.leading_term();
-            // Work under way is dropped where it stands: the next leader goes on with it.
+            // Losing leadership aborts in-flight runs. The next leader resumes them.
             leadership = leadership.filter(|leadership| Some(leadership.term) == term);
             if let Some(term) = term {
                 let leadership = leadership.get_or_insert_with(|| Leadership::new(term, &settings));
@@ -58,7 +58,7 @@ pub(crate) async fn run<R: Replicated + 'static>(pipeline: Weak<Pipeline<R>>, se
     }
 }
 
-/// The memory of a leader, for as long as this node leads.
+/// In-memory state for one period of leadership.
 struct Leadership {
     term: u64,
     since: Instant,
@@ -66,20 +66,19 @@ struct Leadership {
     is_first_look: bool,
     planner: Planner,
     pace: Pace,
-    /// Until the next look, if no run ends before.
+    /// Delay until the next check, unless a run finishes first.
     pause: Duration,
     runs: JoinSet<()>,
     running: BTreeMap<SecretUid, Running>,
     secrets: BTreeMap<Id, SecretUid>,
-    /// Runs that have ended since the last look.
+    /// Runs that have finished since the last check.
     ended: Vec<Id>,
-    /// Secrets whose runs were stopped, and the times. Statements of those runs in a database may still take effect for
-    /// a while.
+    /// When each secret's run was aborted. Its database statements may still take effect for a while.
     stopped: BTreeMap<SecretUid, Instant>,
 }
 
 struct Running {
-    /// The rotation under way, once it has begun.
+    /// The rotation in progress, once it has started.
     what: Option<(VersionId, RotationTask)>,
     handle: AbortHandle,
 }
@@ -102,36 +101,35 @@ impl Leadership {
         }
     }
 
-    /// Follows the state as this node has it, and starts what is due.
+    /// Catches up with the local state and starts the rotations that are due.
     ///
-    /// Nothing is lost if the state is behind: each run begins with the barrier, and `apply` refuses what comes too
-    /// late.
+    /// A stale state is harmless: each run starts with a read barrier, and `apply` rejects outdated changes.
     async fn look<R: Replicated + 'static>(&mut self, pipeline: &Arc<Pipeline<R>>, settings: &Arc<RotationSettings>) {
         while let Some(ended) = self.runs.try_join_next_with_id() {
             self.ended.push(ended.map_or_else(|error| error.id(), |(id, ())| id));
         }
-        // The state is read after the ended runs were collected, so it has what those runs have written.
+        // Read the state after collecting the finished runs, so that it includes their writes.
         let state = &pipeline.replicated.local_state().state;
         let now = pipeline.clock.now();
         self.follow(pipeline, state, settings, now).await;
         for id in std::mem::take(&mut self.ended) {
             let Some(secret) = self.secrets.remove(&id) else { continue };
             self.running.remove(&secret);
-            // The result of the run may not be a change that is followed: labels and versions decide too whether the
-            // rotation goes on.
+            // The run's result may not show up as a tracked change: labels and versions also determine whether the
+            // rotation continues.
             self.planner.set(secret.0, entry(pipeline, state, &self.seen, secret, settings, now), now);
             self.planner.finished(secret.0, now);
         }
 
         let at_once = |arn: &str| {
-            // Without one there is only a failure to write down.
+            // Without a function, the run only has to record a failure.
             namespace_of(arn)
                 .and_then(|at| pipeline.extension::<RotationState>().functions.function(state, &at, arn))
                 .map_or(1, |found| found.at_once)
         };
         self.stopped.retain(|_, at| at.elapsed() < rotators::FENCE);
         let bounds = Bounds { at_once: settings.at_once, taken_up: self.pace.room() };
-        // The databases of a restored cluster may have newer passwords than its secrets.
+        // A restored cluster's databases may have newer passwords than its secrets.
         let is_held = state.is_held();
         let tasks = if is_held { Vec::new() } else { self.planner.plan(now, bounds, at_once) };
         let is_behind = !is_held && self.planner.has_more(now, bounds, at_once);
@@ -180,11 +178,11 @@ impl Leadership {
         self.is_first_look = false;
     }
 
-    /// Stops the run of a rotation that a person or another node has ended.
+    /// Aborts the run of a rotation that a user or another node has cancelled or superseded.
     fn stop_if_ended(&mut self, secret: SecretUid, job: Option<&Arc<RotationJob>>) {
         use RotationResult::{Cancelled, Superseded};
         let Some(running) = self.running.get_mut(&secret) else { return };
-        // A rotation that came to its own end was ended by its run, which ends too.
+        // A rotation that finished normally was completed by its own run, which exits by itself.
         let goes_on = job.filter(|job| !matches!(job.ended, Some((_, Cancelled | Superseded))));
         let goes_on = goes_on.map(|job| (job.token.clone(), job.task));
         match &running.what {
@@ -197,27 +195,27 @@ impl Leadership {
         }
     }
 
-    /// Waits until a run has ended, or until it is time to look again.
+    /// Waits until a run finishes or the next check is due.
     async fn wait(&mut self) {
         if self.runs.is_empty() {
             return tokio::time::sleep(self.pause).await;
         }
         if let Ok(Some(ended)) = tokio::time::timeout(self.pause, self.runs.join_next_with_id()).await {
             let id = ended.map_or_else(|error| error.id(), |(id, ())| id);
-            // The next look takes the run off the list, after it has seen what the run has written.
+            // The next check removes the run, after it has seen the run's writes.
             self.ended.push(id);
         }
     }
 }
 
-/// The account and region that an ARN names.
+/// Parses the account and region from an ARN.
 fn namespace_of(arn: &str) -> Option<Namespace> {
     let mut parts = arn.split(':').skip(3);
     let region = Region::parse(parts.next()?).ok()?;
     Some(Namespace { account: parts.next()?.parse().ok()?, region })
 }
 
-/// The facts about a secret that the planner needs.
+/// Builds the planner's entry for a secret.
 fn entry<R>(
     pipeline: &Pipeline<R>,
     state: &State,
@@ -240,28 +238,28 @@ fn entry<R>(
             };
             Progress::UnderWay(turn, not_before)
         }
-        // The way back is of use though the secret is to rotate no more.
+        // A rollback is useful even if rotation has been disabled.
         Some((job, Some((at, _))))
             if job.has_to_go_on(secret) && (rotation.enabled || is_built_in(pipeline, state, secret)) =>
         {
             Progress::UnderWay(Turn::HalfDone, at.min(now).plus(settings.longest_pause()))
         }
-        // Before that, what was sent for it may still take effect.
+        // Until the fence expires, statements already sent for this rotation may still take effect.
         Some((job, Some((at, _)))) if job.has_to_go_back(secret) && is_built_in(pipeline, state, secret) => {
             Progress::UnderWay(Turn::HalfDone, at.min(now).plus(rotators::FENCE))
         }
         Some((job, Some((at, RotationResult::Failed)))) if job.task != RotationTask::Test => {
             Progress::Failed(at.min(now))
         }
-        // A window does not begin a rotation again that a person has just rolled back. A rollback because of a newer
+        // The current window does not restart a rotation that a user has just rolled back. A rollback caused by a newer
         // value does not count.
         Some((job, Some((at, RotationResult::RolledBack)))) if !secret.is_newer_than(&job.token) => {
             Progress::Failed(at.min(now))
         }
         _ => Progress::Ended,
     };
-    // The moment was written by a leader whose clock was far ahead. It counts as long past; otherwise nothing would be
-    // due for as long.
+    // A leader whose clock was far ahead wrote this timestamp. Treat it as long past, or nothing would be due until
+    // then.
     let is_wrong = rotation.counted_from.since(now) > AHEAD;
     let counted_from = if is_wrong { Timestamp::ZERO } else { rotation.counted_from };
     let rules = rotations.configured(uid).and_then(|rotation| rotation.rules.as_ref());
@@ -272,7 +270,7 @@ fn entry<R>(
     Some(Entry { schedule, counted_from, progress, rotator: rotation.function.clone() })
 }
 
-/// Tells the recorder what has become of a secret's rotation between two looks.
+/// Records the events of a secret's rotation between two checks.
 fn tell<R: Replicated>(
     pipeline: &Pipeline<R>,
     state: &State,
@@ -289,8 +287,8 @@ fn tell<R: Replicated>(
     let is_same = before
         .is_some_and(|before| (&before.token, before.task, before.began) == (&after.token, after.task, after.began));
     if !is_same {
-        // Once its value is AWSCURRENT, a rotation has succeeded, even if another one took its place before it said so.
-        // A rotation that goes on with the same version has taken it up before that.
+        // A rotation has succeeded once its value is AWSCURRENT, even if another one replaced it before it reported
+        // success. A rotation that continues with the same version took it over before that point.
         let is_finishing = |job: &&Arc<RotationJob>| {
             job.is_under_way()
                 && (job.task, job.step) == (RotationTask::Rotate, Step::FinishSecret)

@@ -1,4 +1,4 @@
-//! Rotation functions: the functions that can rotate a secret.
+//! Resolves rotation function ARNs to rotators that can be invoked.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -10,39 +10,39 @@ use rotators::{Callees, Helper};
 use state::{Database, RegisteredRotator, RotatorKind, RotatorTerms, State};
 use types::Namespace;
 
-/// The functions that this cluster can invoke.
+/// The rotation functions that this cluster can invoke.
 pub(crate) trait RotationFunctions: Debug + Send + Sync {
-    /// The function of that ARN, if it can be invoked for secrets of the namespace.
+    /// Returns the function with this ARN, if it can be invoked for secrets in `namespace`.
     fn function(&self, state: &State, namespace: &Namespace, arn: &str) -> Option<Function>;
 
-    /// Has built-in rotators run in processes of this program. It is said once, before any has run.
+    /// Runs built-in rotators in subprocesses of the given binary. Call this once, before any rotator runs.
     fn run_in(&self, _: &Helper) {}
 
-    /// Has functions and services be called at these addresses alone. It is said once, before any has been called.
+    /// Restricts the addresses at which functions and services are called. Call this once, before any is invoked.
     fn call_only(&self, _: Arc<dyn Callees>) {}
 }
 
-/// A function that can be invoked.
+/// A rotation function that can be invoked.
 #[derive(Clone, Debug)]
 pub(crate) struct Function {
-    /// The rotator that carries out the steps.
+    /// The rotator that executes the steps.
     pub(crate) rotator: Arc<dyn Rotator>,
-    /// True if the rotator is built in. It reads and writes the secret through the engine alone, so it can be called
-    /// again after the last step, and can go back.
+    /// True for a built-in rotator. It accesses the secret only through the engine, so it can be invoked again after
+    /// the last step and supports rollback.
     pub(crate) is_built_in: bool,
-    /// The ARNs of the secrets that it may read beside the one that it rotates.
+    /// ARNs of the secrets that it may read besides the one being rotated.
     pub(crate) master_secrets: Vec<Arc<str>>,
-    /// Longest time of a step.
+    /// Timeout for one step.
     pub(crate) timeout: Duration,
-    /// Number of secrets that the rotator may be busy with.
+    /// Maximum number of secrets that it rotates concurrently.
     pub(crate) at_once: usize,
 }
 
 /// The rotators that administrators have registered.
 #[derive(Debug, Default)]
 pub(crate) struct RegisteredFunctions {
-    /// The functions by the number of their record, which never changes. A rotator is kept because it counts its steps
-    /// under way.
+    /// Cached functions, by the UID of their immutable state record. Rotators are reused because each counts its own
+    /// in-flight steps.
     made: Mutex<BTreeMap<u64, Function>>,
     helper: OnceLock<Helper>,
     callees: OnceLock<Arc<dyn Callees>>,
@@ -71,7 +71,7 @@ impl RotationFunctions for RegisteredFunctions {
             }
         };
         if made.len() >= types::limits::ROTATORS {
-            // Most of them are deleted by now.
+            // Most of the cached rotators have been deleted by now.
             made.clear();
         }
         made.insert(registered.uid, function.clone());
@@ -101,7 +101,7 @@ fn make(
     })
 }
 
-/// The configuration of a registered rotator.
+/// Converts a registered rotator's stored settings into its configuration.
 pub(crate) fn config(terms: &RotatorTerms) -> rotators::Config {
     let texts = |texts: &[Arc<str>]| texts.iter().map(|text| text.as_ref().to_owned()).collect();
     let kind = match &terms.kind {

@@ -1,14 +1,15 @@
-//! The run of one rotation, from its current step to its end or to its next pause.
+//! Runs one rotation from its current step until it finishes or has to wait.
 //!
-//! # A value that may be in force is never thrown away
-//! Once setSecret has begun, AWSPENDING stays through failures and cancellations, since the service behind the secret
-//! may have the new value already. A rotation that fails then does not just end, because applications may be shut out:
-//! it goes on by itself after the longest pause, or a person has it rolled back. A rollback is the same setSecret with
-//! the two values exchanged. A rotation is also rolled back when the secret got another value in the meantime, which
-//! the rotation would undo. A rollback that fails is tried again until it succeeds or another rotation is asked for.
+//! # A value that may be in use is never discarded
+//! Once `setSecret` has started, AWSPENDING survives failures and cancellations, because the target service may already
+//! have the new value. A rotation that fails after that point could lock applications out, so it does not simply stop:
+//! it resumes automatically after the longest retry delay, unless a user rolls it back. A rollback is the same
+//! `setSecret` with the two values swapped. A rotation is also rolled back if the secret has since received another
+//! value, which the rotation would overwrite. A failed rollback is retried until it succeeds or another rotation is
+//! requested.
 //!
-//! After the last step the run logs in with AWSCURRENT once more, and sets the value again if it is not in force: a
-//! former leader may have written last (see `rotators`).
+//! After the last step, the run logs in with AWSCURRENT once more and sets the value again if that fails, because a
+//! previous leader may have written last (see the `rotators` crate).
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -28,31 +29,31 @@ use super::{RotationSettings, secret_store};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
-/// Before a run that found no quorum is begun again.
+/// Delay before restarting a run that found no quorum.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Time that a rotator gets beyond the time of its step: its own answer says more than a deadline does.
+/// Extra time beyond the step timeout, because the rotator's own error is more informative than a timeout.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// The reason why a run ends before its rotation does. Nothing is recorded, and the rotation is taken up again.
+/// The run stopped before its rotation finished. Nothing is recorded, and the rotation is resumed later.
 #[derive(Debug)]
 struct Interrupted;
 
-/// A run that carries out one rotation, for as long as this node leads.
+/// Executes one rotation for as long as this node is the leader.
 pub(super) struct Run<R> {
     pub(super) pipeline: Arc<Pipeline<R>>,
     pub(super) settings: Arc<RotationSettings>,
-    /// The term in which this node leads.
+    /// The Raft term in which this node is the leader.
     pub(super) term: u64,
-    /// Time since which no other node, and no earlier run, has begun anything.
+    /// Since this time, no other node or earlier run has started a step.
     pub(super) alone_since: Instant,
     pub(super) secret: SecretUid,
-    /// True if no other node or run can have begun the next step.
+    /// True if no other node or run can have started the next step.
     pub(super) is_alone: bool,
 }
 
 impl<R: Replicated + 'static> Run<R> {
-    /// Carries out step after step until the rotation has ended or has to wait. With a window, and the moment that this
-    /// one was counted from, it begins one first.
+    /// Executes steps until the rotation finishes or has to wait. If given a window and the time that it was computed
+    /// from, starts a new rotation first.
     pub(super) async fn carry_out(mut self, window: Option<(Window, Timestamp)>) {
         let begun = match window {
             Some((window, counted_from)) => self.begin(window, counted_from).await,
@@ -79,11 +80,11 @@ impl<R: Replicated + 'static> Run<R> {
             true => RotationChange::RollBack,
             false => RotationChange::Begin { counted_from, until: window.end },
         };
-        // Refused is what was planned on a state that was behind.
+        // A rejection means that the change was planned on a stale state.
         self.propose(published.applied_index, secret, &token, change).await?.outcome.map(drop).map_err(|_| Interrupted)
     }
 
-    /// Goes on with a rotation that has failed and must not be left as it is.
+    /// Retries or rolls back a failed rotation that cannot be left unfinished.
     async fn take_up_again(&self) -> Result<(), Interrupted> {
         let published = self.current().await?;
         let state = &published.state;
@@ -94,7 +95,7 @@ impl<R: Replicated + 'static> Run<R> {
         if !job.has_to_go_on(secret) && !has_to_go_back {
             return Ok(());
         }
-        // A rotator that is away for a moment does not turn the way back into another one forwards.
+        // A temporarily unavailable rotator must not turn a rollback into a retry.
         let can_go_back = function_of(&self.pipeline, state, secret).map_or(true, |function| function.is_built_in);
         let is_rollback = job.task == RotationTask::RollBack && can_go_back;
         let change = match is_rollback || has_to_go_back || self.must_go_back(state, secret) {
@@ -102,13 +103,13 @@ impl<R: Replicated + 'static> Run<R> {
             false => RotationChange::Retry,
         };
         if change == RotationChange::Retry && !secret.rotation.as_ref().is_some_and(|rotation| rotation.enabled) {
-            // A person has cancelled the rotation in the meantime.
+            // A user has cancelled the rotation in the meantime.
             return Ok(());
         }
         self.change(published.applied_index, secret, &job.token, change).await.map(drop)
     }
 
-    /// Returns whether the last rotation has to be rolled back before there is another one.
+    /// Returns whether the last rotation must be rolled back before another one starts.
     fn must_go_back(&self, state: &State, secret: &Secret) -> bool {
         secret.has_outdated_rotation() && is_built_in(&self.pipeline, state, secret)
     }
@@ -122,23 +123,24 @@ impl<R: Replicated + 'static> Run<R> {
             if self.settings.waits_until(job, self.pipeline.clock.now()).is_some() {
                 return Ok(());
             }
-            // The rotation was cancelled, and taken up again by a node that had not seen the secret's newer value.
+            // The rotation was cancelled, then resumed by a node that had not seen the secret's newer value.
             let is_of_job = job.task == RotationTask::Rotate && secret.rotating() == Some(&job.token);
             if is_of_job && self.must_go_back(state, secret) {
                 published = self.change(index, secret, &job.token, RotationChange::RollBack).await?;
                 continue;
             }
             let (function, secret, job) = (function_of(&self.pipeline, state, secret), secret.clone(), job.clone());
-            // A step may take an hour, and would keep every secret of this state in memory.
+            // A step may take an hour, and holding this state would keep all its secrets in memory.
             drop(published);
             let change = match self.step(index, function, &secret, &job).await {
                 Ok(()) => RotationChange::Done(job.step),
                 Err(failure) => {
                     if matches!(job.step, Step::SetSecret | Step::FinishSecret) {
-                        // The rotator's last statement may still take effect, and must not come after another value.
+                        // The rotator's last statement may still take effect, and must not land after another value is
+                        // set.
                         tokio::time::sleep(rotators::FENCE).await;
                     }
-                    // The step may have failed only because this node does not lead any more.
+                    // The step may have failed only because this node lost leadership.
                     self.current().await?;
                     self.failed(&job, &failure)
                 }
@@ -150,7 +152,7 @@ impl<R: Replicated + 'static> Run<R> {
 
     fn failed(&self, job: &RotationJob, failure: &Failure) -> RotationChange {
         let now = self.pipeline.clock.now();
-        // The step is tried again in this window, or all of them in the next one. A test is made once.
+        // Retry the step within this window, or else all steps in the next one. Tests are not retried.
         let is_test = job.task == RotationTask::Test;
         let retry_at = self.settings.retries().next_try(job.failures, now, job.until).filter(|_| !is_test);
         let shown = |character: char| if character.is_control() { ' ' } else { character };
@@ -164,7 +166,7 @@ impl<R: Replicated + 'static> Run<R> {
         RotationChange::Failed { step: job.step, reason: reason.into(), retry_at }
     }
 
-    /// Takes the next step of a job that was read at a log index.
+    /// Executes the next step of a job that was read at log index `index`.
     async fn step(
         &self,
         index: u64,
@@ -194,7 +196,7 @@ impl<R: Replicated + 'static> Run<R> {
         if function.is_built_in { self.check_current(&function, &store, secret, job).await } else { Ok(()) }
     }
 
-    /// Logs in with AWSCURRENT once more. What a former leader had under way may have come last, and is mended.
+    /// Logs in with AWSCURRENT once more, and sets it again if a previous leader's in-flight change overwrote it.
     async fn check_current(
         &self,
         function: &Function,
@@ -218,12 +220,12 @@ impl<R: Replicated + 'static> Run<R> {
         step: Step,
     ) -> Result<(), Failure> {
         if step == Step::SetSecret && !self.is_alone {
-            // A former leader may have been at it, or a run that was stopped.
+            // A previous leader or an aborted run may have been executing this step.
             tokio::time::sleep_until(self.alone_since + rotators::FENCE).await;
         }
         let invocation =
             Invocation { step, secret: secret.arn.clone(), token: job.token.clone(), timeout: function.timeout };
-        // A fault in one rotator must not have its secret taken up again and again without an end.
+        // Count a panic as a failure, so that a bug in one rotator cannot cause endless retries.
         let answer = AssertUnwindSafe(function.rotator.invoke(&invocation, store)).catch_unwind();
         let answer = tokio::time::timeout(function.timeout + GRACE, answer).await;
         let late = |_| Failure::new(format_args!("{} has not answered in {:?}", step.name(), function.timeout));
@@ -231,7 +233,7 @@ impl<R: Replicated + 'static> Run<R> {
         answer.map_err(late)?.map_err(crashed)?
     }
 
-    /// Gives a test its version, with the value of AWSCURRENT.
+    /// Creates the version for a rotation test, with the value of AWSCURRENT.
     async fn make_sample(
         &self,
         index: u64,
@@ -250,7 +252,7 @@ impl<R: Replicated + 'static> Run<R> {
         store.copy_current().await
     }
 
-    /// A state that holds all that was acknowledged, if this node still leads.
+    /// Passes the read barrier and returns the state, if this node is still the leader.
     async fn current(&self) -> Result<Arc<Published>, Interrupted> {
         let published =
             self.pipeline.replicated.read_barrier(secret_store::deadline()).await.map_err(|_| Interrupted)?;
@@ -261,7 +263,7 @@ impl<R: Replicated + 'static> Run<R> {
         if self.pipeline.replicated.leading_term() == Some(self.term) { Ok(published) } else { Err(Interrupted) }
     }
 
-    /// Records the result of a step, and returns a state that has it. Changes that came in the meantime show there.
+    /// Commits a step's result and returns a state that includes it, along with any concurrent changes.
     async fn change(
         &self,
         index: u64,
@@ -271,11 +273,12 @@ impl<R: Replicated + 'static> Run<R> {
     ) -> Result<Arc<Published>, Interrupted> {
         let written = self.propose(index, secret, token, change).await?;
         let local = self.pipeline.replicated.local_state();
-        // Then it has all that was acknowledged before, and needs no barrier.
+        // A state that includes this write also includes everything acknowledged before it, so no read barrier is
+        // needed.
         if local.applied_index >= written.index { self.if_leading(local) } else { self.current().await }
     }
 
-    /// Proposes a change that was decided on the state of a log index.
+    /// Proposes a change that was planned on the state at log index `index`.
     async fn propose(
         &self,
         index: u64,
@@ -284,7 +287,7 @@ impl<R: Replicated + 'static> Run<R> {
         change: RotationChange,
     ) -> Result<Receipt, Interrupted> {
         let command = ChangeRotation { target: secret.arn.clone(), token: token.clone(), change };
-        // The policy of the secret is not what this was decided on, so no change of it stands in the way.
+        // This change does not depend on the secret's policy, so a policy change must not cause a conflict.
         let decided_at = self.pipeline.replicated.local_state().applied_index.max(index);
         let proposal = Proposal {
             id: ProposalId::new(decided_at, key_service::random()),
@@ -296,12 +299,12 @@ impl<R: Replicated + 'static> Run<R> {
     }
 }
 
-/// Returns whether the function that a secret is rotated by can also go back to AWSCURRENT.
+/// Returns whether the secret's rotation function is built in, and therefore supports rollback.
 pub(super) fn is_built_in<R>(pipeline: &Pipeline<R>, state: &State, secret: &Secret) -> bool {
     function_of(pipeline, state, secret).is_ok_and(|function| function.is_built_in)
 }
 
-/// The function that a secret is rotated by.
+/// Returns the secret's rotation function.
 pub(crate) fn function_of<R>(pipeline: &Pipeline<R>, state: &State, secret: &Secret) -> Result<Function, Failure> {
     let arn = secret.rotation.as_ref().map(|rotation| &*rotation.function);
     let arn = arn.ok_or_else(|| Failure::new("the secret has no rotation function"))?;

@@ -1,4 +1,4 @@
-//! Rotation.
+//! Response types for secret rotation and rotators.
 
 use std::sync::Arc;
 
@@ -6,177 +6,156 @@ use api::answers;
 pub use api::rotations::*;
 use types::{SecretArn, SecretName, Timestamp, VersionId};
 
-/// The answer of RotateSecret and of CancelRotateSecret.
+/// The response of RotateSecret and CancelRotateSecret.
 #[derive(Clone, Debug)]
 pub struct RotationOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
-    /// The version that the rotation makes, if there is one under way.
+    /// The version being created, if a rotation is in progress.
     pub version_id: Option<VersionId>,
 }
 
-/// The answer of RetryRotation and of RollBackRotation.
+/// The response of RetryRotation and RollBackRotation.
 #[derive(Clone, Debug)]
 pub struct ResumedRotationOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// The version that the rotation makes.
+    /// The version that the rotation creates.
     pub version_id: Option<VersionId>,
 }
 
-/// Configured rotation of a secret.
+/// A secret's rotation configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationDescription {
     /// False after CancelRotateSecret.
     pub enabled: bool,
-    /// The function that rotates.
+    /// The ARN of the rotation function.
     pub lambda_arn: String,
-    /// Rules for the times of rotations; absent if it is only rotated on request.
+    /// The rotation schedule. `None` if the secret is only rotated on demand.
     pub rules: Option<RotationRulesDescription>,
-    /// Time when a rotation last succeeded. Absent unless enabled.
+    /// Time of the last successful rotation. Set only if rotation is enabled.
     pub last_rotated_date: Option<Timestamp>,
-    /// The last second of the next window. Absent unless enabled.
+    /// The last second of the next rotation window. Set only if rotation is enabled.
     pub next_rotation_date: Option<Timestamp>,
 }
 
-/// Rules for the times of rotations.
+/// A rotation schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationRulesDescription {
-    /// As given, or computed from the expression.
+    /// As submitted, or derived from the schedule expression.
     pub automatically_after_days: u64,
-    /// As given.
     pub duration: Option<String>,
-    /// As given.
     pub schedule_expression: Option<String>,
 }
 
-/// Progress of the last rotation of a secret.
+/// The status of a secret's most recent rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationReport {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
-    /// Configured rotation; absent if there never was one.
+    /// `None` if rotation has never been configured.
     pub configured: Option<RotationDescription>,
-    /// The version that a rotation has left with AWSPENDING, under way or not.
+    /// The version that a rotation labelled AWSPENDING, whether or not that rotation is still in progress.
     pub pending: Option<VersionId>,
-    /// The last rotation; absent if there was none.
+    /// The most recent rotation, if any.
     pub progress: Option<RotationProgress>,
 }
 
-/// A rotation, its test, or the way back from it.
+/// The progress of a rotation, a rotation test or a rollback.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationProgress {
-    /// The version that it makes.
+    /// The version being created.
     pub version_id: VersionId,
     /// `rotation`, `test` or `rollback`.
     pub task: &'static str,
-    /// Time when it began.
     pub began: Timestamp,
-    /// The end of its window; absent if a person has asked for it.
+    /// The end of the rotation window. `None` for an on-demand rotation.
     pub until: Option<Timestamp>,
-    /// The step that is under way, or that was last.
+    /// The current step, or the last one that ran.
     pub step: &'static str,
-    /// Number of failures of that step.
+    /// Number of failed attempts at that step.
     pub failures: u32,
-    /// Time of the next try.
     pub retry_at: Option<Timestamp>,
-    /// The steps that are done.
+    /// The completed steps.
     pub done: Vec<RotationStepReport>,
-    /// The last try that came to nothing.
     pub last_failure: Option<RotationFailureReport>,
-    /// Time and kind of its end: `succeeded`, `failed`, `cancelled`, `superseded` or `rolled back`.
+    /// When it finished, and the result: `succeeded`, `failed`, `cancelled`, `superseded` or `rolled back`.
     pub ended: Option<(Timestamp, &'static str)>,
 }
 
-/// A step that is done.
+/// A completed rotation step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationStepReport {
-    /// Name of the secret.
     pub step: &'static str,
-    /// Time of the event.
     pub at: Timestamp,
 }
 
-/// A try that came to nothing.
+/// A failed attempt at a rotation step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationFailureReport {
-    /// The step.
     pub step: &'static str,
-    /// Time of the event.
     pub at: Timestamp,
-    /// Reason.
     pub reason: String,
 }
 
-/// CreateRotator's answer.
 #[derive(Clone, Debug)]
 pub struct CreateRotatorOutput {
-    /// The ARN that RotationLambdaARN takes.
+    /// The ARN to pass as `RotationLambdaARN`.
     pub arn: String,
 }
 
-/// ListRotators' answer.
 #[derive(Clone, Debug)]
 pub struct ListRotatorsOutput {
-    /// The rotators, by name.
+    /// Sorted by name.
     pub rotators: Vec<ListedRotator>,
 }
 
-/// A rotator that was registered.
+/// A registered rotator.
 #[derive(Clone, Debug)]
 pub struct ListedRotator {
-    /// The ARN that RotationLambdaARN takes.
+    /// The ARN to pass as `RotationLambdaARN`.
     pub arn: String,
-    /// Name and terms.
     pub rotator: RotatorDescription,
-    /// Time of registration.
     pub created: Timestamp,
 }
 
-/// A rotator, as it was described when it was registered.
+/// A rotator's configuration, as registered.
 #[derive(Clone, Debug)]
 pub struct RotatorDescription {
-    /// The name.
     pub name: Arc<str>,
-    /// Databases and reach of a rotator of Conclave's own.
+    /// Set for a built-in rotator.
     pub built_in: Option<BuiltInDescription>,
-    /// Address of a server that takes the calls of AWS Lambda.
+    /// URL of a server that implements the AWS Lambda invocation API.
     pub lambda_url: Option<Arc<str>>,
-    /// Address of a service that speaks `conclave.rotator.v1`.
+    /// URL of a service that implements `conclave.rotator.v1`.
     pub grpc_url: Option<Arc<str>>,
-    /// The authorities of the other side's certificate, in PEM.
+    /// PEM-encoded CA certificates for verifying the server.
     pub ca: Option<Arc<str>>,
-    /// Longest time of a step.
+    /// Timeout for one rotation step.
     pub timeout_ms: u64,
-    /// Number of steps at once.
+    /// Maximum number of concurrent steps.
     pub at_once: u32,
-    /// The least protection of a built-in rotator's connections.
+    /// The minimum TLS mode for a built-in rotator's connections.
     pub tls_mode: Option<&'static str>,
 }
 
-/// The reach of a built-in rotator.
+/// A built-in rotator's database type and allowlists.
 #[derive(Clone, Debug)]
 pub struct BuiltInDescription {
     /// `postgres`, `mysql` or `mongodb`.
     pub database: &'static str,
-    /// Hosts by name.
+    /// Allowed host names.
     pub allow_hosts: Vec<Arc<str>>,
-    /// Hosts by address.
+    /// Allowed address ranges.
     pub allow_cidrs: Vec<Arc<str>>,
-    /// Patterns of users.
+    /// Allowed user name patterns.
     pub allow_users: Vec<Arc<str>>,
-    /// ARNs of the secrets that it may log in with to change others.
+    /// ARNs of the secrets that the rotator may log in with to change other users' passwords.
     pub master_secrets: Vec<Arc<str>>,
 }
 
-/// TestRotator's answer.
 #[derive(Clone, Debug)]
 pub struct TestRotatorOutput {
-    /// Reason of the failure, if it has failed.
+    /// The reason for the failure, or `None` if the test passed.
     pub failure: Option<String>,
 }
 

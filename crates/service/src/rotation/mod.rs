@@ -1,18 +1,15 @@
-//! Rotations: the leader takes up those whose time has come, and sees each through to its end.
+//! Secret rotation. The leader starts the rotations that are due and drives each to completion.
 //!
-//! ```text
-//! engine            what the state says of rotations -> the planner -> as many runs at once as may be
-//!   |- rate_limit   how fast they begin
-//!   `- job          one rotation: step after step, each written down before the next begins
-//!        `- secret_store   the secret, as the rotator may see it
-//! ```
+//! The engine feeds the replicated state to the planner and starts runs, subject to concurrency and rate limits. A run
+//! executes one rotation step by step, committing each step before it starts the next. The rotator accesses the secret
+//! through a [`SecretStore`].
 //!
 //! # Correctness
-//! Nothing that matters is kept here: the progress of a rotation stands in the state. A new leader goes on with the
-//! same step and the same version, and only a rotator's own answer counts as a failure. So a step can be carried out
-//! twice, and two nodes can be at it for as long as the former leader does not know that it has lost its office.
-//! Statements of the former leader in a database are dead after [`::rotators::FENCE`], and no step that could change one
-//! begins before.
+//! Nothing essential is kept in memory: a rotation's progress is in the replicated state. A new leader resumes with the
+//! same step and the same version, and only a rotator's own response counts as a failure. A step can therefore run
+//! twice, and on two nodes at once until the previous leader learns that it was deposed. The previous leader's database
+//! statements cannot take effect after [`rotators::FENCE`], and no step that could change a database starts before
+//! then.
 
 mod engine;
 pub(crate) mod functions;
@@ -44,24 +41,24 @@ pub(crate) use engine::run;
 pub(crate) use job::function_of;
 pub(crate) use secret_store::SecretStore;
 
-/// The settings of rotations that an operator may choose.
+/// Operator settings for rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationSettings {
-    /// The pause before each further try of a step that has failed. After the last one the rotation has failed, and the
-    /// next window takes it up again.
+    /// Delay before each retry of a failed step. Once the retries are exhausted, the rotation fails and is retried in
+    /// the next window.
     pub retry_after: Vec<Duration>,
-    /// Number of rotations that the leader carries out at once.
+    /// Maximum number of concurrent rotations.
     pub at_once: usize,
-    /// Number of rotations that the leader begins in a second, unless it has been behind for long.
+    /// Number of rotations started per second. A persistent backlog raises the rate.
     pub per_second: u32,
-    /// True for development: a built-in rotator without hosts may reach this machine, and one without users may change
-    /// any.
+    /// For development: a built-in rotator with no hosts may connect to loopback addresses, and one with no users may
+    /// change any user.
     pub allow_loopback: bool,
-    /// The program that built-in rotators run in; absent, they run in this process, where the keys are.
+    /// The binary that runs built-in rotators. If `None`, they run in this process, which holds the keys.
     pub helper: Option<Helper>,
-    /// Networks and hosts of functions and services that may be called.
+    /// Networks and hosts allowed for rotation functions and services.
     pub destinations: Destinations,
-    /// Ports of this node that are not in its membership, and are never called.
+    /// Ports that this node listens on besides those in its membership entry. They are never called.
     pub ports: Vec<u16>,
 }
 
@@ -80,13 +77,13 @@ impl Default for RotationSettings {
 }
 
 impl RotationSettings {
-    /// The moment before which a rotation that is under way is not to go on, while that is still to come. One that lies
-    /// too far ahead was set by a clock that was wrong.
+    /// Returns the time at which an in-progress rotation may be retried, if that is in the future. A time too far ahead
+    /// came from a wrong clock and is ignored.
     fn waits_until(&self, job: &RotationJob, now: Timestamp) -> Option<Timestamp> {
         job.retry_at.filter(|at| *at > now && at.since(now) <= self.longest_pause())
     }
 
-    /// Time between the tries of a rotation that has failed for good and cannot be left so.
+    /// Returns the retry interval for a rotation that has exhausted its retries but cannot be left unfinished.
     fn longest_pause(&self) -> Duration {
         let defaults = Retries::default().pauses;
         let pauses = if self.retry_after.is_empty() { &defaults } else { &self.retry_after };
@@ -99,7 +96,7 @@ impl RotationSettings {
 }
 
 impl Service {
-    /// Has the node rotate secrets whenever it leads, for as long as the service is there.
+    /// Starts the task that rotates secrets whenever this node is the leader. It runs until the service is dropped.
     pub fn rotate(&self, settings: RotationSettings) {
         self.pipeline.extension::<RotationState>().allow_loopback.store(settings.allow_loopback, Ordering::Relaxed);
         if let Some(helper) = &settings.helper {
@@ -110,7 +107,7 @@ impl Service {
         tasks::spawn(run(Arc::downgrade(&self.pipeline), settings));
     }
 
-    /// The rotations that this node has seen through.
+    /// Returns the counts of rotations that this node has finished.
     pub fn rotation_counts(&self) -> RotationCounts {
         self.pipeline.extension::<RotationState>().counters.counts()
     }

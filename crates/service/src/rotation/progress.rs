@@ -1,4 +1,4 @@
-//! The progress of a secret's rotation, and the ways to go on with one that is stuck.
+//! Rotation progress reports, and retry or rollback of a stuck rotation.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ const NO_ROTATOR: &str = "The rotator of the secret is gone, and nobody else can
                           Create it again, or cancel the rotation and have the secret rotated by another one.";
 
 use_case! {
-    /// Shows how far the last rotation of a secret has come.
+    /// Reports the progress of a secret's latest rotation.
     DescribeRotation(DescribeRotationInput => CancelRotateSecretRequest) -> RotationReport = parse_describe_rotation,
         action = DescribeSecret;
 }
@@ -50,7 +50,8 @@ impl Read for DescribeRotation {
 }
 
 use_case! {
-    /// Has a rotation go on at once: the step that waits for its next try, or all of them if it has failed.
+    /// Retries a rotation immediately: the step that is waiting for its next attempt, or every step if the rotation has
+    /// failed.
     RetryRotation(RetryRotationInput => CancelRotateSecretRequest) -> ResumedRotationOutput = parse_retry_rotation,
         action = RotateSecret;
 }
@@ -80,7 +81,7 @@ impl Write for RetryRotation {
 }
 
 use_case! {
-    /// Gives up what a rotation has made, after the service behind the secret has AWSCURRENT's value again.
+    /// Restores the AWSCURRENT value in the target service, then discards what the rotation created.
     RollBackRotation(RollBackRotationInput => CancelRotateSecretRequest) -> ResumedRotationOutput
         = parse_roll_back_rotation, action = RotateSecret;
 }
@@ -118,8 +119,8 @@ fn output(applied: Applied) -> Option<ResumedRotationOutput> {
     Some(ResumedRotationOutput { arn, version_id })
 }
 
-/// The command that takes up a rotation again that ended early, if there is one. A cancelled rotation goes on with the
-/// next RotateSecret itself, unless it has to be rolled back first.
+/// Returns the command that resumes an interrupted rotation, if there is one. A cancelled rotation needs none, because
+/// the next RotateSecret resumes it, unless it must be rolled back first.
 pub(super) fn taken_up_again(secret: &Secret, ctx: &RequestContext<'_>) -> Option<Command> {
     let (token, rotation) = (secret.rotating()?, secret.rotation.as_ref()?);
     let job = ctx.state().rotation_job(secret.uid);
@@ -129,8 +130,8 @@ pub(super) fn taken_up_again(secret: &Secret, ctx: &RequestContext<'_>) -> Optio
     (!goes_on_by_itself).then(|| change(secret, token.clone(), how))
 }
 
-/// The way to go on with an unfinished rotation. If it would undo a newer value of AWSCURRENT, it is rolled back where
-/// that is possible.
+/// Decides how to resume an unfinished rotation. One that would undo a newer AWSCURRENT value is rolled back, if
+/// possible.
 fn resumption(secret: &Secret, ctx: &RequestContext<'_>) -> RotationChange {
     let can_go_back = function_of(secret, ctx).is_some_and(|function| function.is_built_in);
     let was_overtaken = ctx.state().rotation_job(secret.uid).is_some_and(|job| job.was_overtaken(secret));
@@ -147,15 +148,15 @@ fn change(secret: &Secret, token: VersionId, change: RotationChange) -> Command 
     Command::ChangeRotation(ChangeRotation { target: secret.arn.clone(), token, change })
 }
 
-/// The version of the rotation that can go on.
+/// Returns the version ID of the rotation that can be resumed.
 fn unfinished(secret: &Secret, ctx: &RequestContext<'_>) -> Result<VersionId, ApiError> {
     let under_way = ctx.state().rotation_job(secret.uid).filter(|job| job.is_under_way());
     let token = under_way.map(|job| &job.token).or_else(|| secret.rotating().filter(|_| secret.rotation.is_some()));
     token.cloned().ok_or_else(|| nothing_left(secret, ctx))
 }
 
-/// The refusal if nothing is left to go on with. It names the version whose value may be in force although it has lost
-/// AWSPENDING.
+/// Builds the error for when there is no rotation to resume. It names any version that lost AWSPENDING but whose value
+/// may be active in the target service.
 fn nothing_left(secret: &Secret, ctx: &RequestContext<'_>) -> ApiError {
     let is_lost = |job: &&Arc<RotationJob>| job.may_be_in_force(secret);
     let lost = ctx.state().rotation_job(secret.uid).filter(is_lost).map(|job| {

@@ -1,32 +1,32 @@
-//! The pace at which rotations begin: five a second, and faster when that has not been enough for half an hour.
+//! Rate limiting for rotations: five starts per second by default, and more once a backlog has lasted half an hour.
 //!
-//! One rotation costs as much as some hundred reads, and requests come first.
+//! One rotation costs as much as a few hundred reads, and client requests have priority.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The pace at which rotations are taken up. Each makes some seven proposals, and requests come first. Rotations begin
-/// one after the other: if several began together, they would make each of their proposals together too.
+/// Limits the rate at which rotations start. Each makes about seven proposals, so starts are staggered: rotations that
+/// started together would also make every proposal together.
 #[derive(Debug)]
 pub(super) struct Pace {
-    /// From one to the next.
+    /// Base interval between starts.
     usual: Duration,
-    /// Time at which the next rotation would begin if all came evenly.
+    /// When the next rotation would start at an even rate.
     next: Instant,
-    /// The last look at what is due.
+    /// Time of the last check for due rotations.
     looked: Instant,
-    /// For how long more was due than might begin, less the time since.
+    /// Time spent with a backlog, minus the time since spent without one.
     behind: Duration,
 }
 
 impl Pace {
-    /// Being behind for so long makes the interval half as long, for twice as long a third, and so on: of a hundred
-    /// thousand that are due at once, and begin at five a second, the last one begins after little more than two hours.
+    /// A backlog of this duration halves the interval, one twice as long cuts it to a third, and so on. If 100,000
+    /// rotations are due at once at five per second, the last starts after just over two hours.
     const PATIENCE: Duration = Duration::from_mins(30);
-    /// Greatest factor by which the pace may grow.
+    /// Maximum speedup factor.
     const MOST_TIMES: u32 = 10;
-    /// Number of rotations that may begin at once after a pause.
+    /// Number of rotations that may start together after an idle period.
     const BURST: u32 = 2;
 
     pub(super) fn new(per_second: u32) -> Self {
@@ -39,7 +39,7 @@ impl Pace {
         self.usual / u32::try_from(times).unwrap_or(Self::MOST_TIMES)
     }
 
-    /// Number of rotations that may begin now.
+    /// Returns the number of rotations that may start now.
     pub(super) fn room(&self) -> usize {
         let interval = self.interval();
         let ahead = (Instant::now() + interval * Self::BURST).saturating_duration_since(self.next);
@@ -47,7 +47,7 @@ impl Pace {
         usize::try_from(room).unwrap_or(usize::MAX).min(Self::BURST as usize)
     }
 
-    /// Takes note of how many have begun, and whether it was this that kept others from it.
+    /// Records how many rotations started, and whether the rate limit held others back.
     pub(super) fn begun(&mut self, count: usize, is_behind: bool) {
         let now = Instant::now();
         let passed = now.duration_since(std::mem::replace(&mut self.looked, now));
@@ -56,7 +56,7 @@ impl Pace {
             false => self.behind.saturating_sub(passed),
         };
         let (interval, count) = (self.interval(), u32::try_from(count).unwrap_or(Self::BURST));
-        // Interrupted rotations may be more than there was room for, and keep no others waiting.
+        // Resumed rotations may exceed the allowance, but must not delay others any further.
         self.next = (self.next.max(now) + interval * count).min(now + interval * Self::BURST);
     }
 }
@@ -65,7 +65,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// Has so many begin that are all due, and answers how long that takes.
+    /// Starts `due` rotations and returns how long that took.
     async fn begins(pace: &mut Pace, mut due: usize) -> Duration {
         let begun = Instant::now();
         while due > 0 {
@@ -84,12 +84,12 @@ mod tests {
         assert_eq!(begins(&mut pace, 1_000).await.as_secs(), 199);
         let took = begins(&mut pace, 100_000).await;
         assert!((110..140).contains(&(took.as_secs() / 60)), "{took:?}");
-        // A night without any makes up for it.
+        // An idle night clears the speedup.
         tokio::time::sleep(Duration::from_hours(6)).await;
         pace.begun(0, false);
         assert_eq!(pace.interval(), pace.usual);
 
-        // Interrupted rotations go on at once, and keep others waiting no longer than new ones.
+        // Interrupted rotations resume immediately, and delay others no longer than new ones do.
         (0..10).for_each(|_| pace.begun(64, false));
         tokio::time::sleep(pace.usual).await;
         assert_eq!(pace.room(), 1);

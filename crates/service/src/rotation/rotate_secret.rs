@@ -1,7 +1,7 @@
-//! RotateSecret and CancelRotateSecret, and how a secret's rotation is described.
+//! The RotateSecret and CancelRotateSecret operations, and the description of a secret's rotation.
 //!
-//! What is done here is the configuration and the version that a rotation begins with. `rotations` carries it out, and
-//! finds both in the state.
+//! These operations only store the configuration and the rotation's initial version. The background rotation task reads
+//! both from the state and performs the rotation.
 
 use state::{Applied, Command, Secret};
 use types::{ApiError, ErrorCode, VersionId};
@@ -21,9 +21,9 @@ const NOT_INVOKED: &str = "Secrets Manager cannot invoke the specified Lambda fu
                            grants access to the principal secretsmanager.amazonaws.com.";
 
 use_case! {
-    /// Configures how a secret is rotated, and begins a rotation.
+    /// Configures rotation for a secret and starts a rotation.
     ///
-    /// Whether another one is under way, and whether there is a function at all, is for `apply` to say.
+    /// `apply` checks whether another rotation is in progress and whether a function is configured at all.
     RotateSecret(RotateSecretInput => RotateSecretRequest) -> RotationOutput = validate::rotate_secret;
 }
 
@@ -49,12 +49,12 @@ impl Write for RotateSecret {
                     no_function_arn(ctx)
                 });
             };
-            // A configuration is tested with a copy of the value, which the cluster makes.
+            // To test a configuration, the cluster itself copies the value.
             if function.is_built_in || !request.immediately {
                 may_have_rotated(&**request, secret, &request.token, ctx)?;
             }
         }
-        // "That rotation will be reattempted", says the refusal.
+        // The rejection promises "That rotation will be reattempted", so resume that rotation first.
         Ok(taken_up_again(secret, ctx).map_or(Plan::Propose(command), Plan::Prepare))
     }
 
@@ -63,11 +63,8 @@ impl Write for RotateSecret {
     }
 }
 
-/// Checks that the caller may have the cluster itself read the secret and give it a value. A function has an identity
-/// of its own, which needs the same permissions.
-///
-/// # Errors
-/// AccessDenied.
+/// Checks that the caller may let the cluster read and write the secret on its behalf, and fails with AccessDenied
+/// otherwise. A user-supplied function has its own identity, which needs the same permissions.
 pub(super) fn may_have_rotated<T: Target>(
     request: &T,
     secret: &Secret,
@@ -79,7 +76,7 @@ pub(super) fn may_have_rotated<T: Target>(
 }
 
 use_case! {
-    /// Ends the rotations of a secret. What one that is under way has left stays.
+    /// Disables rotation for a secret. Changes already made by a rotation in progress are not undone.
     CancelRotateSecret(CancelRotateSecretInput => CancelRotateSecretRequest) -> RotationOutput
         = validate::cancel_rotate_secret;
 }
@@ -95,11 +92,11 @@ impl Write for CancelRotateSecret {
     }
 }
 
-/// The rotation of a secret; `None` if it was never configured.
+/// Describes a secret's rotation, or returns `None` if it was never configured.
 pub(crate) fn describe(secret: &Secret) -> Option<RotationDescription> {
     let rotation = secret.rotation.as_deref()?;
     let rules = rotation.rules.as_ref();
-    // Rules that have no schedule are not stored.
+    // Rules without a valid schedule are never stored.
     let scheduled = rules.and_then(|rules| Some((rules, validate::schedule(rules).ok()?)));
     let next = scheduled.as_ref().filter(|_| rotation.enabled);
     let next = next.and_then(|(_, schedule)| schedule.next_window(rotation.counted_from));

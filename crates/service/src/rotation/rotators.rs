@@ -1,5 +1,5 @@
-//! The registry of rotators: `conclave:*` actions like the rest of administration, for callers that may say what the
-//! cluster connects to.
+//! The rotator registry. Like all administration, its operations are `conclave:*` actions, meant for callers trusted to
+//! decide what the cluster connects to.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,7 +30,7 @@ use crate::secrets::targets::CurrentValue;
 use crate::service::Service;
 
 impl Service {
-    /// CreateRotator, with the reach that rotators have by default on a cluster for development.
+    /// Handles `CreateRotator`, applying the default allowlists of a development cluster if this is one.
     pub(crate) async fn create_rotator(
         &self,
         caller: &Caller,
@@ -45,7 +45,7 @@ impl Service {
         self.pipeline.write::<CreateRotator>(caller, input).await
     }
 
-    /// Has a rotator try the current value of a secret, from this node. Nothing is changed.
+    /// Tests a rotator against a secret's current value, from this node. Changes nothing.
     pub(crate) async fn test_rotator(
         &self,
         caller: &Caller,
@@ -57,7 +57,6 @@ impl Service {
     }
 }
 
-/// CreateRotator, parsed.
 #[derive(Debug)]
 pub(crate) struct CreateRotatorRequest {
     name: Arc<str>,
@@ -65,13 +64,11 @@ pub(crate) struct CreateRotatorRequest {
     account: Option<AccountId>,
 }
 
-/// The request to do so.
 #[derive(Debug)]
 pub(crate) struct ListRotatorsRequest {
     account: Option<AccountId>,
 }
 
-/// DeleteRotator, parsed.
 #[derive(Debug)]
 pub(crate) struct DeleteRotatorRequest {
     name: Arc<str>,
@@ -95,7 +92,6 @@ impl Target for TestRotatorRequest {
 }
 
 use_case! {
-    /// Registers a rotator.
     CreateRotator(CreateRotatorInput => CreateRotatorRequest) -> CreateRotatorOutput = parse_create_rotator;
 }
 
@@ -110,11 +106,11 @@ impl Write for CreateRotator {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let namespace = namespace_of(request.account, ctx)?;
         let invalid = |error: Invalid| ApiError::new(ErrorCode::InvalidParameter, sentence(&error.to_string()));
-        // Faults of the configuration are found when a rotator is made from it.
+        // Building the rotator validates its configuration.
         rotators::rotator(&request.config, None).map_err(invalid)?;
         if let Kind::BuiltIn { reach, .. } = &request.config.kind {
-            // Otherwise a caller could use master secrets that it may not read. Those of a tenant are for the tenant's
-            // own rotators, and are not shown.
+            // Otherwise a caller could use master secrets that it may not read. A tenant's master secrets are exempt:
+            // they serve the tenant's own rotators and are never revealed.
             let owner = format!(":{}:secret:", namespace.account);
             let is_tenants = |arn: &&String| namespace.account != ctx.namespace.account && arn.contains(&owner);
             let others = reach.master_secrets.iter().filter(|arn| !is_tenants(arn));
@@ -134,7 +130,6 @@ impl Write for CreateRotator {
 }
 
 use_case! {
-    /// Lists rotators.
     ListRotators(ListRotatorsInput => ListRotatorsRequest) -> ListRotatorsOutput
         = |input, _| Ok(ListRotatorsRequest { account: account(input.account_id)? });
 }
@@ -148,7 +143,6 @@ impl Read for ListRotators {
 }
 
 use_case! {
-    /// Takes a rotator off the list.
     DeleteRotator(DeleteRotatorInput => DeleteRotatorRequest) -> () = parse_delete_rotator;
 }
 
@@ -167,7 +161,7 @@ impl Write for DeleteRotator {
     }
 }
 
-/// TestRotator, at the door of any cluster.
+/// Implements `TestRotator` for any [`Replicated`] backend.
 pub(crate) async fn try_rotator<R: Replicated + 'static>(
     pipeline: &Arc<Pipeline<R>>,
     caller: &Caller,
@@ -196,14 +190,14 @@ pub(crate) async fn try_rotator<R: Replicated + 'static>(
     record.end(result).await
 }
 
-/// Has a function log in with a version of a secret, from this node. Nothing is changed.
+/// Invokes a function to log in with a version of a secret, from this node. Changes nothing.
 pub(crate) async fn try_function<R: Replicated + 'static>(
     pipeline: &Arc<Pipeline<R>>,
     function: &Function,
     secret: &Secret,
     current: &VersionId,
 ) -> Result<(), String> {
-    // An answer that comes after the client has gone is none.
+    // A response is useless once the client has given up.
     let timeout = function.timeout.min(limits::REQUEST_DEADLINE);
     let store = SecretStore::for_trial(pipeline.clone(), secret, current, function);
     let invocation = Invocation { step: Step::TestSecret, secret: secret.arn.clone(), token: current.clone(), timeout };
@@ -217,7 +211,7 @@ fn account(id: Option<String>) -> Result<Option<AccountId>, ApiError> {
     id.map(|id| id.parse().map_err(|_| ApiError::validation("The id of an account has 12 digits."))).transpose()
 }
 
-/// The account that rotators are asked about, in the region of the caller. Only the first one knows of others.
+/// Resolves the target account in the caller's region. Only the first account can target other accounts.
 fn namespace_of(account: Option<AccountId>, ctx: &RequestContext<'_>) -> Result<Namespace, ApiError> {
     let Namespace { account: own, region } = ctx.namespace.clone();
     let account = account.unwrap_or(own);
@@ -226,8 +220,8 @@ fn namespace_of(account: Option<AccountId>, ctx: &RequestContext<'_>) -> Result<
     is_seen.then_some(Namespace { account, region }).ok_or_else(none)
 }
 
-/// Refuses a caller that may not read the value of a secret: a caller that has a rotator log in with the value uses its
-/// rights.
+/// Checks that the caller may read a secret's value, since making a rotator log in with it exercises the secret's
+/// privileges.
 pub(crate) fn may_read(target: &SecretTarget, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let value = CurrentValue::Named(target);
     let abroad = ctx.abroad(Action::GetSecretValue, &value);
@@ -235,7 +229,7 @@ pub(crate) fn may_read(target: &SecretTarget, ctx: &RequestContext<'_>) -> Resul
     may_have_value_used(Action::GetSecretValue, &value, ctx.secret(target).ok().map(Arc::as_ref), ctx)
 }
 
-/// The same for a secret by its ARN, which may be of another region.
+/// Like [`may_read`], for a secret ARN that may be in another region.
 fn may_read_master(arn: &str, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let region = SecretArn::from_stored(arn).namespace().map(|namespace| namespace.region);
     let there = region.map(|region| ctx.in_region(&region));
@@ -280,7 +274,7 @@ fn built_in(database: state::Database, reach: state::Reach) -> BuiltInDescriptio
     }
 }
 
-/// Fills in the reach that rotators have by default on a cluster for development.
+/// Fills in the default allowlists of a development cluster: loopback addresses and any user.
 fn allow_loopback(built_in: &mut BuiltInInput) {
     let is_empty = |texts: &Option<Vec<String>>| texts.as_ref().is_none_or(Vec::is_empty);
     if is_empty(&built_in.allow_hosts) && is_empty(&built_in.allow_cidrs) {
@@ -291,7 +285,7 @@ fn allow_loopback(built_in: &mut BuiltInInput) {
     }
 }
 
-/// The name, if a function of Lambda could have it.
+/// Validates a rotator name against the rules for Lambda function names.
 fn checked(name: Option<String>) -> Result<Arc<str>, ApiError> {
     let name = name.unwrap_or_default();
     let is_known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
@@ -313,7 +307,7 @@ fn no_such_rotator(name: &str) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, format!("There is no rotator {name} that can be used."))
 }
 
-/// An error of a library as the API tells it.
+/// Formats a library error as a sentence for an API response.
 fn sentence(text: &str) -> String {
     let mut characters = text.chars();
     let first = characters.next().map(|first| first.to_ascii_uppercase());

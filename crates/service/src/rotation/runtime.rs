@@ -10,7 +10,7 @@ use crate::pipeline::audit::rotation_event::RotationEventKind;
 pub(crate) struct RotationState {
     pub(crate) functions: Arc<dyn RotationFunctions>,
     pub(crate) counters: Counters,
-    /// True if rotators without networks of their own may reach this machine.
+    /// True if rotators without their own network allowlist may connect to loopback addresses.
     pub(crate) allow_loopback: AtomicBool,
 }
 
@@ -26,7 +26,7 @@ impl Default for RotationState {
     }
 }
 
-/// Counts of the rotations that this node has carried out as the leader.
+/// Counters for the rotations that this node has run as leader.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     succeeded: AtomicU64,
@@ -35,16 +35,16 @@ pub(crate) struct Counters {
     under_way: AtomicU64,
 }
 
-/// Rotations of this node since it was started.
+/// This node's rotation counts since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RotationCounts {
-    /// Rotations whose new values are AWSCURRENT.
+    /// Rotations whose new value became AWSCURRENT.
     pub succeeded: u64,
-    /// Rotations of which a step has failed too often.
+    /// Rotations in which a step exhausted its retries.
     pub failed: u64,
-    /// Rotations that a person has ended.
+    /// Rotations that were cancelled, superseded or rolled back.
     pub abandoned: u64,
-    /// Rotations under way on this node.
+    /// Rotations in progress on this node.
     pub under_way: u64,
 }
 

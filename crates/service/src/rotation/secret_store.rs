@@ -1,8 +1,7 @@
-//! The store as the rotator of one secret sees it: that secret, and the master secrets that the rotator's registration
-//! names.
+//! A rotator's view of the store: the secret being rotated, and the master secrets named in the rotator's registration.
 //!
-//! A name that comes from outside leads to no other secret. The rotator's writes are refused by `apply` once the
-//! rotation has ended.
+//! No externally supplied name can reach any other secret. `apply` rejects the rotator's writes once the rotation is
+//! over.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -20,17 +19,17 @@ use crate::pipeline::{Pipeline, Plan, RequestContext};
 use crate::secrets;
 use crate::secrets::messages::GetRandomPasswordInput;
 
-/// A secret, the version that its rotation makes, and the master secrets.
+/// Gives a rotator access to one secret, the version being created, and the master secrets.
 pub(crate) struct SecretStore<R> {
     pipeline: Arc<Pipeline<R>>,
-    /// The term in which this node must lead to change anything; absent for who only tries the rotator.
+    /// The Raft term in which this node must be the leader to make changes. `None` for a read-only rotator test.
     term: Option<u64>,
-    /// The cluster itself.
+    /// The cluster's own identity.
     caller: Caller,
     secret: SecretUid,
     arn: SecretArn,
     token: VersionId,
-    /// True for a rollback: AWSCURRENT is to be put in force, and not the version of the rotation.
+    /// True for a rollback, which applies AWSCURRENT instead of the rotation's version.
     goes_back: bool,
     master_secrets: Vec<Arc<str>>,
 }
@@ -47,7 +46,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
         Self { term: Some(term), goes_back, ..Self::for_trial(pipeline, secret, &job.token, function) }
     }
 
-    /// A store for a trial of a rotator with one version. Nothing can be changed through it.
+    /// Creates a read-only store for testing a rotator with one version.
     pub(crate) fn for_trial(
         pipeline: Arc<Pipeline<R>>,
         secret: &Secret,
@@ -66,7 +65,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
         }
     }
 
-    /// Gives the version the value that AWSCURRENT has.
+    /// Copies the value of AWSCURRENT into the rotation's version.
     pub(super) async fn copy_current(&self) -> Result<(), Failure> {
         let published = self.published().await?;
         let secret = self.secret_in(&published.state)?;
@@ -125,7 +124,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
         Err(Failure::new("the rotation has been ended, or what it writes to keeps changing"))
     }
 
-    /// Proposes a command. Returns false if its basis has changed, so that it was not carried out.
+    /// Proposes a command. Returns `false` if it was not applied because the state it was planned on has changed.
     async fn propose(&self, published: &Published, command: Command) -> Result<bool, Failure> {
         let proposal = Proposal {
             id: ProposalId::new(published.applied_index, key_service::random()),
@@ -143,7 +142,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
         }
     }
 
-    /// The version that a rotator means.
+    /// Resolves the version that the rotator asks for. A rollback swaps pending and current.
     fn version(&self, secret: &Secret, which: Which) -> Option<VersionId> {
         let current = || secret.holder(&StagingLabel::Current).cloned();
         let made = || Some(self.token.clone());
@@ -200,7 +199,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
             self.may_change()?;
             let published = self.published().await?;
             let secret = self.secret_in(&published.state)?;
-            // As AWSCURRENT is, or applications would not find it where they look.
+            // Use the same value kind as AWSCURRENT, or applications would not find it in the field they read.
             let current = secret.holder(&StagingLabel::Current).and_then(|id| secret.version(id));
             let kind =
                 current.and_then(|entry| entry.version.value.as_ref()).map_or(ValueKind::String, |value| value.kind);
@@ -225,7 +224,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
                     target: self.arn.clone(),
                     label: StagingLabel::Current,
                     move_to: Some(self.token.clone()),
-                    // If the secret gets another value meanwhile, this is refused.
+                    // Makes the command fail if the secret gets another value concurrently.
                     remove_from: current.cloned(),
                 });
                 if self.propose(&published, command).await? {
@@ -240,7 +239,7 @@ impl<R: Replicated + 'static> Store for SecretStore<R> {
         Box::pin(async move {
             let term = self.may_change()?;
             let published = self.published().await?;
-            // The caller that ended the rotation was told that it is over.
+            // Whoever cancelled the rotation has already been told that it is over.
             let is_it = |job: &Arc<RotationJob>| {
                 job.is_under_way() && job.token == self.token && (job.task == RotationTask::RollBack) == self.goes_back
             };

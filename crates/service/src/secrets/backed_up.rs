@@ -1,4 +1,5 @@
-//! Secrets that are not in the state: those in a backup, and those that a recovery is about to create.
+//! Authorization targets for secrets that are not in the state: those in a backup, and those that a recovery is about
+//! to create.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -10,20 +11,20 @@ use types::{ApiError, ErrorCode, StagingLabel};
 use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Conditions, Object, SecretObject, Target};
 
-/// A secret as a backup has it. Decisions use its ARN, tags and policy, never those of a namesake in the state.
+/// A secret from a backup. Decisions use its own ARN, tags and policy, never those of a live secret with the same name.
 pub(crate) struct SavedSecret {
     given: String,
     secret: Arc<Secret>,
-    /// Never absent: a decision would then look for the policy in the state.
+    /// Always set, because a decision would otherwise look up the policy in the state.
     policy: Arc<Policy>,
     current: Option<Arc<Version>>,
 }
 
 impl SavedSecret {
-    /// `given` is the name that the caller used, for denials.
+    /// `given` is the name that the caller used, for denial messages.
     ///
     /// # Errors
-    /// Those of [`no_policy`].
+    /// See [`no_policy`].
     pub(crate) fn new(
         given: &str,
         secret: Arc<Secret>,
@@ -38,7 +39,7 @@ impl SavedSecret {
         &self.secret
     }
 
-    /// The version that had the label AWSCURRENT.
+    /// Returns the version that was labelled AWSCURRENT.
     pub(crate) fn current(&self) -> Option<&Version> {
         self.current.as_deref()
     }
@@ -58,11 +59,12 @@ impl Target for SavedSecret {
     }
 }
 
-/// A secret that does not exist yet, to find out whether the caller can complete it before anything is written.
+/// A secret that does not exist yet. Used to check, before anything is written, that the caller may perform every step
+/// of a recovery.
 pub(crate) struct PlannedSecret {
     pub(crate) secret: Arc<Secret>,
     pub(crate) policy: Arc<Policy>,
-    /// `BlockPublicPolicy`, if the decision is on PutResourcePolicy.
+    /// `BlockPublicPolicy`, when authorizing PutResourcePolicy.
     pub(crate) blocks_public_policy: Option<bool>,
 }
 
@@ -84,10 +86,10 @@ fn object<'v>(secret: &'v Arc<Secret>, policy: &'v Arc<Policy>) -> Object<'v> {
     Object::Secret(SecretObject { arn: Cow::Borrowed(secret.arn.as_str()), secret: Some(secret), policy: Some(policy) })
 }
 
-/// A resource policy that neither allows nor denies anything.
+/// Returns a resource policy that neither allows nor denies anything.
 ///
 /// # Errors
-/// InternalService if the grammar rejects the constant text.
+/// InternalService if the constant policy text fails to parse.
 pub(crate) fn no_policy() -> Result<Policy, ApiError> {
     let text = r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"none:None","Resource":"*"}}"#;
     Policy::parse(text, Kind::Resource).map_err(|_| ErrorCode::InternalService.into())

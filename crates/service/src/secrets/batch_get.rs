@@ -1,4 +1,4 @@
-//! BatchGetSecretValue.
+//! `BatchGetSecretValue`: reading several secrets in one request.
 
 use std::sync::Arc;
 
@@ -16,16 +16,16 @@ use crate::pipeline::authorize::{Action, Authorized, Target, authorize};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
-/// Steps of opening the longest value.
+/// Work budget charged per value, sized for decrypting the largest one.
 const STEPS_PER_VALUE: u64 = 1 << 16;
 
 use_case! {
-    /// Reads the current values of several secrets: each as GetSecretValue would, and each failing alone.
+    /// Reads the current values of several secrets. Each is read as by `GetSecretValue` and fails independently.
     BatchGetSecretValue(BatchGetSecretValueInput => BatchGetSecretValueRequest) -> BatchGetSecretValueOutput
         = validate::batch_get_secret_value;
 }
 
-/// A secret of a batch by the name that an error gives it, and the view of the account that it is in.
+/// One secret in a batch: the ID to report in errors, the request context of its account, and the lookup result.
 type Found<'a> = (String, &'a RequestContext<'a>, Result<&'a Arc<Secret>, ApiError>);
 
 impl Read for BatchGetSecretValue {
@@ -47,7 +47,7 @@ impl Read for BatchGetSecretValue {
                 }
             }
             BatchGetSecretValueRequest::Listed(request) => {
-                // Filters tell what is there: AWS asks for both permissions.
+                // Filters reveal which secrets exist, so AWS requires both permissions.
                 authorize(ctx, Action::ListSecrets, request, &mut None)?;
                 (listed, next_token) = page(request, ctx, Lister::BatchGetSecretValue).await?;
                 for secret in &listed {
@@ -59,7 +59,7 @@ impl Read for BatchGetSecretValue {
 
         let (mut secret_values, mut errors, mut read) = (Vec::new(), Vec::new(), Vec::new());
         for (secret_id, ctx, secret) in found {
-            // Each has a key, whose policy decides too, and a value that has to be opened.
+            // Each secret needs a key policy evaluation and a decryption.
             ctx.work.pause().await?;
             match secret.and_then(|secret| Ok((secret, current(secret, ctx)?))) {
                 Ok((secret, (value, entry))) => {
@@ -75,19 +75,19 @@ impl Read for BatchGetSecretValue {
     }
 }
 
-/// The view of another account whose secret the caller may read.
+/// Returns the cross-account request context if the secret is in another account and the caller may read it.
 fn abroad_for<'a>(secret: &NamedSecret, ctx: &RequestContext<'a>) -> Option<RequestContext<'a>> {
     ctx.abroad(Action::GetSecretValue, &CurrentValue::Named(secret.target.as_ref().ok()?))
 }
 
-/// A secret by the caller's name for it, if the caller may read it.
+/// Authorizes and resolves a secret that the caller named.
 fn named<'a>(secret: &NamedSecret, ctx: &'a RequestContext<'_>) -> Result<&'a Arc<Secret>, ApiError> {
     let target = secret.target.as_ref().map_err(ApiError::clone)?;
     may_read(&CurrentValue::Named(target), ctx)?;
     ctx.live_secret(target)
 }
 
-/// A secret that filters found, if the caller may read it.
+/// Authorizes a secret that the filters matched.
 fn listed_too<'a>(secret: &'a Arc<Secret>, ctx: &RequestContext<'_>) -> Result<&'a Arc<Secret>, ApiError> {
     may_read(&CurrentValue::Found(&secret.arn), ctx).map(|()| secret)
 }

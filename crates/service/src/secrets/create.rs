@@ -1,4 +1,4 @@
-//! CreateSecret.
+//! `CreateSecret`: creating a secret and its replicas.
 
 use state::{Applied, Command};
 use types::ApiError;
@@ -14,10 +14,10 @@ use crate::pipeline::vault::{SealingKeys, VersionOf};
 use crate::pipeline::{Plan, RequestContext, Write};
 
 use_case! {
-    /// Makes a secret, with or without a first version.
+    /// Creates a secret, with or without an initial version.
     ///
-    /// Whether the name is free, and whether the token was used before, is for `apply` to say: the command is proposed
-    /// in any case, and a retry is answered with the secret that it finds.
+    /// `apply` decides whether the name is available and whether the token was already used. The command is proposed
+    /// either way, and a retry returns the existing secret.
     CreateSecret(CreateSecretInput => CreateSecretRequest) -> CreateSecretOutput = validate::create_secret;
 }
 

@@ -1,7 +1,7 @@
-//! The orders by date that listings have asked this node for lately.
+//! A cache of the date-sorted secret indexes that recent listings on this node have used.
 //!
-//! Making one costs a look at every secret of the region. So it is kept, and each page only pays for what has changed
-//! since the page before. An order keeps its whole state in memory, so it goes soon when no listing uses it.
+//! Building an index scans every secret in the region, so it is cached, and each page pays only for the changes since
+//! the previous one. An index pins its whole state in memory, so it is evicted soon after its last use.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
@@ -11,23 +11,23 @@ use types::{ApiError, Namespace, limits};
 
 use crate::pipeline::RequestContext;
 
-/// Steps of placing one secret.
+/// Work budget charged for inserting one secret.
 const STEPS_PER_PLACE: u64 = 512;
-/// Secrets of a region up to which an order is followed whatever has changed.
+/// An index is always updated incrementally for up to this many changes, however small the region.
 const FOLLOWED_AT_LEAST: usize = 1_024;
 
-/// The orders, the one that was used last at the end.
+/// The cached indexes, least recently used first.
 #[derive(Debug, Default)]
 pub(crate) struct DateOrders(Mutex<Vec<(Instant, DateOrder)>>);
 
 impl DateOrders {
-    /// The order of the secrets in the view's region, on its state.
+    /// Returns the date-sorted index of the secrets in the request's region, as of the request's state.
     ///
     /// # Errors
-    /// Those of [`Work::pause`](crate::pipeline::budget::Work::pause).
+    /// Any error from [`Work::pause`](crate::work::Work::pause).
     pub(super) async fn order(&self, ctx: &RequestContext<'_>, date: SecretDate) -> Result<DateOrder, ApiError> {
         let followed = match self.known(&ctx.namespace, date) {
-            // More changes than secrets are those of other accounts and regions.
+            // Rebuild if there are more changes than secrets, since those come from other accounts and regions.
             Some(known) => {
                 let most = known.len().max(FOLLOWED_AT_LEAST);
                 finished(known.following(ctx.state()), most, ctx).await?
@@ -45,7 +45,7 @@ impl DateOrders {
         Ok(order)
     }
 
-    /// Drops the orders that no listing has used for a while.
+    /// Evicts indexes that no listing has used recently.
     pub(crate) fn forget_unused(&self) {
         let gone: Vec<_> = {
             let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -59,7 +59,7 @@ impl DateOrders {
         orders.iter().find(|(_, order)| is_of(order, namespace, date)).map(|(_, order)| order.clone())
     }
 
-    /// Keeps an order in the place of itself as it was. Others have to go if they are too large together.
+    /// Caches an index, replacing its previous version, and evicts others if the total size exceeds the limit.
     fn keep(&self, order: DateOrder) {
         let mut gone = Vec::new();
         let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -71,7 +71,7 @@ impl DateOrders {
             room = room.saturating_sub(order.len());
             fits
         });
-        // The newest stays in any case.
+        // Always keep the newest.
         let staying = fitting.count().max(1);
         let going = orders.len() - staying;
         gone.extend(orders.drain(..going));
@@ -84,7 +84,7 @@ fn is_of(order: &DateOrder, namespace: &Namespace, date: SecretDate) -> bool {
     order.date() == date && order.namespace() == namespace
 }
 
-/// The finished order; `None` if that takes more than `most` steps.
+/// Drives `ordering` to completion. Returns `None` if that takes more than `most` steps.
 async fn finished(
     mut ordering: DateOrdering<'_>,
     most: usize,

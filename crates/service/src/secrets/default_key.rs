@@ -1,4 +1,4 @@
-//! The keys of secrets, by the names that requests give them and by those that answers show.
+//! Resolves the KMS key of a secret, including the default key, and names keys in responses.
 
 use std::sync::Arc;
 
@@ -10,28 +10,28 @@ use crate::pipeline::RequestContext;
 use crate::pipeline::resource_id::{DEFAULT_ALIAS, KeyName, KeyTarget, key_arn};
 use crate::pipeline::vault::{SealingKeys, cannot_encrypt};
 
-/// The beginning of AWS's message before the words of KMS.
+/// Prefix that AWS puts before the KMS error message.
 const INVALID_KEY: &str = "The operation failed because of an invalid KMS key: ";
 const DISABLED_KEY: &str = "The operation failed because the specified KMS key is disabled.";
-/// AWS's name for the default key in the list of a version's keys.
+/// AWS's name for the default key in a version's list of keys.
 const DEFAULT_KEY: &str = "DefaultEncryptionKey";
 const DEFAULT_KEY_DESCRIPTION: &str = "Default key that protects my Secrets Manager data when no other key is defined";
 
-/// The key that a secret is to be under.
+/// The key that encrypts a secret.
 pub(super) enum KeyOfSecret<'a> {
-    /// The default one of its account and region.
+    /// The default key of the account and region.
     Default(&'a Arc<EncryptionKey>),
-    /// The default key, which was not needed so far.
+    /// The default key, which has not been created yet.
     Missing,
-    /// One of a customer.
+    /// A customer managed key.
     Customer(&'a Arc<EncryptionKey>),
 }
 
 impl<'a> KeyOfSecret<'a> {
-    /// The key that a request names, or the default one where it names none.
+    /// Resolves the key that a request names, or the default key if it names none.
     ///
     /// # Errors
-    /// InvalidParameter when there is no such key or it is disabled, PreconditionNotMet when it is pending deletion.
+    /// `InvalidParameter` if the key does not exist or is disabled, or `PreconditionNotMet` if it is pending deletion.
     pub(super) fn asked(
         given: Option<&str>,
         namespace: &Namespace,
@@ -57,10 +57,7 @@ impl<'a> KeyOfSecret<'a> {
         }
     }
 
-    /// The key that a secret is under.
-    ///
-    /// # Errors
-    /// EncryptionFailure when it is gone or cannot be used.
+    /// Returns a secret's key, or fails with `EncryptionFailure` if it is deleted or unusable.
     pub(super) fn of(secret: &Secret, ctx: &'a RequestContext<'_>) -> Result<Self, ApiError> {
         match &secret.kms_key_id {
             None => Self::default_of(&secret.namespace, ctx),
@@ -76,7 +73,7 @@ impl<'a> KeyOfSecret<'a> {
         Ok(default_key(namespace, ctx.state()).map_or(Self::Missing, Self::Default))
     }
 
-    /// The key, or what makes it.
+    /// Returns the key, or as `Err` the command that creates it.
     pub(super) fn or_made(
         self,
         namespace: &Namespace,
@@ -89,8 +86,8 @@ impl<'a> KeyOfSecret<'a> {
     }
 }
 
-/// The keys that a new version of a secret is sealed under, or the command that makes the first missing one. Replicas
-/// whose keys cannot be used are left out: they must not prevent the write.
+/// Returns the keys that encrypt a new version of a secret, or the command that creates the first missing one. Replicas
+/// with unusable keys are skipped, because they must not block the write.
 pub(super) fn sealing_keys<'a>(
     own: &'a EncryptionKey,
     secret: &Secret,
@@ -106,29 +103,31 @@ pub(super) fn sealing_keys<'a>(
     Ok(SealingKeys { own, replicas })
 }
 
-/// The key of that name, if the account can have it: secrets are under keys of their own account only.
+/// Parses a key reference. Returns `None` for another account's key, since a secret can use only its own account's
+/// keys.
 fn own_key(given: &str, namespace: &Namespace) -> Option<KeyName> {
     let target = KeyTarget::parse(given.to_owned(), namespace).ok()?;
     Some(target.name).filter(|_| target.account == namespace.account)
 }
 
-/// The alias of a customer that a request has named a key by.
+/// Returns the customer alias by which a request named the key, if any.
 pub(super) fn given_alias(given: Option<&str>, namespace: &Namespace) -> Option<AliasName> {
     match own_key(given?, namespace)? {
-        // Aliases of the service always stand for the same key.
+        // AWS managed aliases always point to the same key.
         KeyName::Alias(name) if !name.is_reserved() => Some(name),
         KeyName::Alias(_) | KeyName::Id(_) => None,
     }
 }
 
-/// The `KmsKeyId` of a secret under the key that a request has named so; absent for the default key, by whatever name.
+/// Builds a secret's `KmsKeyId` from its key and the name given in the request. Returns `None` for the default key,
+/// however it was named.
 pub(super) fn kms_key_id(key: &EncryptionKey, given: Option<&str>, namespace: &Namespace) -> Option<KmsKeyId> {
     let arn = key_arn(namespace, key.id);
     let given = given.filter(|given| *given != arn).map(Into::into);
     (key.manager == KeyManager::Customer).then(|| KmsKeyId { arn: arn.into(), given })
 }
 
-/// The key of a secret or a replica, in whatever state the key is; `None` if it does not exist.
+/// Returns the key of a secret or replica, regardless of its key state. Returns `None` if it does not exist.
 pub(crate) fn key_of<'a>(secret: &Secret, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
     match &secret.kms_key_id {
         None => default_key(&secret.namespace, state),
@@ -138,18 +137,19 @@ pub(crate) fn key_of<'a>(secret: &Secret, state: &'a State) -> Option<&'a Arc<En
 
 fn default_key<'a>(namespace: &Namespace, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
     let named = state.key_of_alias(namespace, &AliasName::parse(DEFAULT_ALIAS).ok()?);
-    // The account that the cluster was started with has one from the beginning, for all regions.
+    // The first account has a default key from cluster initialization, which serves all regions.
     let first = || state.encryption_key(&state.cluster()?.default_key).filter(|key| key.is_found_in(namespace));
     named.or_else(first)
 }
 
-/// The key of a secret that has this `KmsKeyId`.
+/// Resolves a secret's `KmsKeyId` to its key.
 pub(super) fn customer_key<'a>(key: &KmsKeyId, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
     let (_, id) = key.arn.rsplit_once('/')?;
     state.encryption_key(&id.parse::<KeyId>().ok()?)
 }
 
-/// The name of the key of a version in a listing: the one that opens it there. It stays after the key is gone.
+/// Returns the name that listings show for the key that decrypts a version in this region. The name remains after the
+/// key is deleted.
 pub(super) fn listed_id(secret: &Secret, version: &Version, state: &State) -> Option<String> {
     let id = state.used_wrap(secret, version)?.by.key;
     let region = match state.encryption_key(&id) {
@@ -157,12 +157,12 @@ pub(super) fn listed_id(secret: &Secret, version: &Version, state: &State) -> Op
         Some(key) => key.region.clone(),
         None => state.destroyed_key(&id).and_then(|key| key.region.clone()),
     };
-    // A wrap that is borrowed is of another region.
+    // A borrowed wrap belongs to another region.
     let namespace = Namespace { region: region.unwrap_or_else(|| secret.namespace.region.clone()), ..secret.namespace };
     Some(key_arn(&namespace, id))
 }
 
-/// The default key of an account and region that have none yet.
+/// Returns the command that creates the default key of an account and region.
 pub(super) fn make_default_key(namespace: &Namespace, ctx: &RequestContext<'_>) -> Command {
     let key = KeyId(crate::pipeline::request_id::new_uuid());
     Command::CreateKey(CreateKey {

@@ -1,4 +1,4 @@
-//! DeleteSecret.
+//! The DeleteSecret operation.
 
 use state::{Applied, Command, DeleteMode};
 use types::{ApiError, ErrorCode, SecretId};
@@ -13,7 +13,7 @@ use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::{Plan, RequestContext, Write};
 
 use_case! {
-    /// Schedules a secret for deletion, anew where it is scheduled already, or deletes it at once.
+    /// Schedules a secret for deletion, replacing any earlier schedule, or deletes it immediately.
     DeleteSecret(DeleteSecretInput => DeleteSecretRequest) -> DeleteSecretOutput = validate::delete_secret;
 }
 
@@ -38,7 +38,7 @@ impl Write for DeleteSecret {
 
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let Applied::Deleted { arn, name, deletion_date } = applied else { return None };
-        // The view has the secret as it was before.
+        // The request context still holds the state from before the write.
         if let Ok(secret) = ctx.secret(&request.secret) {
             match request.mode {
                 DeleteMode::Force => ctx.recording.versions(DeletionEvent::End, secret),
@@ -50,7 +50,7 @@ impl Write for DeleteSecret {
     }
 }
 
-/// AWS's answer for the forced deletion of a secret that is not there: success, with an ARN made up.
+/// Builds AWS's response to force-deleting a nonexistent secret: success, with a made-up ARN.
 fn nothing_deleted(target: &SecretTarget, ctx: &RequestContext<'_>) -> DeleteSecretOutput {
     let (arn, name) = match &target.id {
         SecretId::Name(name) => (new_arn(&ctx.namespace, name).to_string(), name.to_string()),

@@ -1,4 +1,4 @@
-//! DescribeSecret, and the description that listings share.
+//! The DescribeSecret operation, and the secret description that it shares with listings.
 
 use state::{Secret, State};
 use types::ApiError;
@@ -12,7 +12,7 @@ use crate::pipeline::{Read, RequestContext};
 use crate::rotation::rotate_secret;
 
 use_case! {
-    /// Reads a secret's metadata, also while it is scheduled for deletion.
+    /// Reads a secret's metadata, even if the secret is scheduled for deletion.
     DescribeSecret(DescribeSecretInput => DescribeSecretRequest) -> SecretDescription = validate::describe_secret;
 }
 
@@ -26,9 +26,9 @@ impl Read for DescribeSecret {
     }
 }
 
-/// The description of a secret in listings, which lacks the regions.
+/// Describes a secret as listings do, without its replication status.
 pub(crate) fn describe(secret: &Secret, state: &State) -> SecretDescription {
-    // There may be many versions, of which few have labels.
+    // Start from the labels: a secret may have many versions, but few are labelled.
     let holders = secret.labels.iter().filter_map(|(_, holder)| secret.version(holder));
     let mut labelled: Vec<_> = holders.map(|entry| &entry.version).collect();
     labelled.sort_unstable_by_key(|version| version.part);

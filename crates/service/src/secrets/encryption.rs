@@ -1,9 +1,9 @@
-//! The use of keys by secrets, for which the caller needs the permission: to read a value, to write one, or to have one
-//! used.
+//! KMS permission checks for secrets. A caller needs permission on the key to read a value, to write one, or to let the
+//! cluster use one on its behalf.
 //!
-//! The cluster rotates secrets as itself, and no policy is asked then. So the permission is asked of the caller that
-//! configures the rotation, for the secret and its key together ([`may_have_value_used`]). A function of the user's own
-//! calls with its own credentials, like every client.
+//! The cluster rotates secrets under its own identity, without evaluating any policy. The caller that configures the
+//! rotation is therefore checked instead, against both the secret and its key ([`may_have_value_used`]). A
+//! user-supplied rotation function calls with its own credentials, like any other client.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use crate::pipeline::RequestContext;
 use crate::pipeline::authorize::{Action, Authorized, Target, authorize, may_use_key};
 use crate::pipeline::vault::{SealingKeys, SecretValue, VersionOf, Wrapped, cannot_decrypt};
 
-/// The version in the encryption context of a request that only asks whether a key may be used.
+/// The version ID in the encryption context of a request that only tests access to a key.
 const VALIDATION: &str = "RequestToValidateKeyAccess";
 const KEY_IS_GONE: &str = "The encryption key of that value was destroyed, and no backup brings it back.";
 
-/// Seals a new version's value, if the caller may make data keys under the key of the secret. The keys of its replicas
-/// were asked for when these were made.
+/// Encrypts a new version's value, provided that the caller may generate data keys under the secret's key. Access to
+/// the replicas' keys was checked when the replicas were created.
 ///
 /// # Errors
-/// AccessDenied; EncryptionFailure when the key cannot be used.
+/// AccessDenied, or EncryptionFailure if the key is unusable.
 pub(super) fn seal(
     keys: &SealingKeys<'_>,
     of: &VersionOf<'_>,
@@ -36,10 +36,10 @@ pub(super) fn seal(
     ctx.vault.seal(ctx.state(), keys, of, value)
 }
 
-/// Opens a version's value, if it has one and the caller may use its key.
+/// Decrypts a version's value, if it has one, provided that the caller may use its key.
 ///
 /// # Errors
-/// AccessDenied; DecryptionFailure.
+/// AccessDenied, DecryptionFailure.
 pub(super) fn open(
     secret: &Secret,
     version: &Version,
@@ -53,10 +53,10 @@ pub(super) fn open(
     ctx.vault.open(ctx.state(), &wrapped, sealed.kind, &sealed.ciphertext).map(Some)
 }
 
-/// Opens the value of a version that is in a backup, if the caller may use its key too.
+/// Decrypts a secret's current value from a backup, provided that the caller may also use its key.
 ///
 /// # Errors
-/// InvalidRequest without a value, AccessDenied, DecryptionFailure.
+/// InvalidRequest if there is no value, AccessDenied, DecryptionFailure.
 pub(crate) fn saved_value(
     saved: &Authorized<'_, SavedSecret>,
     ctx: &RequestContext<'_>,
@@ -74,13 +74,14 @@ pub(crate) fn saved_value(
     ctx.vault.open(ctx.state(), &wrapped, sealed.kind, &sealed.ciphertext)
 }
 
-/// Checks that the caller may have the current value of a secret used, by a rotator or any other service of the
-/// cluster. The action on the secret and the use of the key are both needed, since neither is enough.
+/// Checks that the caller may let a rotator, or any other cluster service, use a secret's current value. This requires
+/// both the action on the secret and permission to use the key.
 ///
-/// A secret that is not there, or has no value, has nothing to use. Its key is asked for as soon as it has one.
+/// A nonexistent secret has no key to check. A secret without a value is checked against its configured key, if that
+/// key exists.
 ///
 /// # Errors
-/// AccessDenied; DecryptionFailure for a replica whose own key cannot be used.
+/// AccessDenied, or DecryptionFailure for a replica whose own key is unusable.
 pub(crate) fn may_have_value_used<T: Target>(
     action: Action,
     request: &T,
@@ -98,7 +99,7 @@ pub(crate) fn may_have_value_used<T: Target>(
     }
 }
 
-/// A KMS action that Secrets Manager takes in the name of a caller.
+/// A KMS action that Secrets Manager performs on behalf of a caller.
 pub(crate) struct KeyUse<'a> {
     pub(crate) action: Action,
     pub(crate) key: &'a EncryptionKey,
@@ -106,8 +107,8 @@ pub(crate) struct KeyUse<'a> {
     pub(crate) context: BTreeMap<String, String>,
 }
 
-/// The KMS actions that every request for `action` on the current value of a secret needs, for tools that predict
-/// decisions.
+/// Returns the KMS actions that `action` on a secret's current value always requires. Used by tools that simulate
+/// authorization decisions.
 pub(crate) fn key_uses<'a>(action: Action, secret: &Secret, state: &'a State) -> Vec<KeyUse<'a>> {
     let own = key_of(secret, state);
     let of = |action, key: &'a Arc<EncryptionKey>, arn: &SecretArn, version: &str| KeyUse {
@@ -132,24 +133,24 @@ pub(crate) fn key_uses<'a>(action: Action, secret: &Secret, state: &'a State) ->
     }
 }
 
-/// The key that opens the current value of a secret, if it has one.
+/// Returns the key that decrypts a secret's current value, if there is one.
 pub(crate) fn key_of_current<'a>(secret: &Secret, state: &'a State) -> Option<&'a Arc<EncryptionKey>> {
     let current = secret.holder(&StagingLabel::Current).and_then(|current| secret.version(current))?;
     let wrap = state.used_wrap(secret, &current.version)?;
     state.encryption_key(&wrap.by.key)
 }
 
-/// Returns whether the keys that decide on the current value of a secret are what they were at a log index. A grant
-/// that was made since leaves no trace in its key.
+/// Returns whether the keys that control access to a secret's current value are unchanged since log index `since`. New
+/// grants are not detected, because creating one does not modify the key.
 pub(crate) fn has_same_keys(secret: &Secret, state: &State, since: u64) -> bool {
     let is_same = |key: &Arc<EncryptionKey>| key.changed_at.max(key.tagged_at) <= since;
-    // A replica may open its value by the key of its primary, and needs its own nevertheless.
+    // A replica may decrypt its value with the primary's key, but access to its own key is still required.
     let own = secret.kms_key_id.as_ref().and_then(|key| customer_key(key, state));
     secret.key_changed_at <= since && own.is_none_or(is_same) && key_of_current(secret, state).is_none_or(is_same)
 }
 
-/// Checks that the caller may use the key that opens a version. If that key is the primary's, the caller also needs the
-/// key that the secret shows.
+/// Checks that the caller may use the key that decrypts a version. If that is the primary's key, the caller also needs
+/// access to the replica's configured key.
 fn may_open(secret: &Secret, version: &Version, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let Some(wrap) = ctx.state().used_wrap(secret, version) else { return Ok(()) };
     let arn = ctx.state().sealed_under(secret, version);
@@ -159,10 +160,7 @@ fn may_open(secret: &Secret, version: &Version, ctx: &RequestContext<'_>) -> Res
     may_decrypt(wrap.by.key, arn, &version.id, ctx)
 }
 
-/// Returns whether the caller may make a data key for a version.
-///
-/// # Errors
-/// AccessDenied.
+/// Checks that the caller may generate a data key for a version. Fails with AccessDenied otherwise.
 pub(crate) fn may_encrypt(
     key: &EncryptionKey,
     arn: &SecretArn,
@@ -172,8 +170,8 @@ pub(crate) fn may_encrypt(
     may_use_key(ctx, Action::GenerateDataKey, key, || context(arn, version.as_str()))
 }
 
-/// The data key of a version under another key, if the version has a value: as it is where that has wrapped it, and
-/// absent where it cannot be opened.
+/// Rewraps a version's data key under `key`, or returns `None` if the version has no value. The wrapped key is
+/// unchanged if it is already under the key's newest material, and absent if it cannot be unwrapped.
 pub(super) fn under(
     secret: &Secret,
     version: &Version,
@@ -191,16 +189,12 @@ pub(super) fn under(
     Some(VersionWrap { version: version.id.clone(), from, wrapped_key })
 }
 
-/// The newest material of a key.
 pub(super) fn newest(key: &EncryptionKey) -> KeyVersion {
     KeyVersion { key: key.id, material: key.newest_material() }
 }
 
-/// Checks that the caller may put a secret under a key. As on AWS, both uses of the key are asked for, with a version
-/// that does not exist, before anything is wrapped.
-///
-/// # Errors
-/// AccessDenied.
+/// Checks that the caller may encrypt a secret under `key`, and fails with AccessDenied otherwise. As on AWS, both
+/// GenerateDataKey and Decrypt are checked up front, with a placeholder version ID.
 pub(super) fn may_put_under(key: &EncryptionKey, arn: &SecretArn, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     for action in [Action::GenerateDataKey, Action::Decrypt] {
         may_use_key(ctx, action, key, || context(arn, VALIDATION))?;
@@ -208,11 +202,8 @@ pub(super) fn may_put_under(key: &EncryptionKey, arn: &SecretArn, ctx: &RequestC
     Ok(())
 }
 
-/// Returns whether the caller may open the data key of a version. A key that is gone opens nothing, which is said
-/// elsewhere.
-///
-/// # Errors
-/// AccessDenied.
+/// Checks that the caller may decrypt a version's data key, and fails with AccessDenied otherwise. A deleted key passes
+/// this check; decryption itself then reports the failure.
 pub(super) fn may_decrypt(
     key: KeyId,
     arn: &SecretArn,
@@ -223,8 +214,8 @@ pub(super) fn may_decrypt(
     may_use_key(ctx, Action::Decrypt, key, || context(arn, version.as_str()))
 }
 
-/// Checks that the caller may decrypt with the key that a secret shows. A value that opens by the wrap of another
-/// region must not get round that key.
+/// Checks that the caller may decrypt with the secret's configured key, so that a value decrypted through another
+/// region's wrapped key cannot bypass it.
 ///
 /// # Errors
 /// AccessDenied, DecryptionFailure.
@@ -241,7 +232,7 @@ pub(super) fn may_use_own_key(
     }
 }
 
-/// The encryption context that AWS binds the data key of a version to, as policies of keys name it.
+/// Returns the encryption context to which AWS binds a version's data key. Key policies can test it.
 fn context(arn: &SecretArn, version: &str) -> BTreeMap<String, String> {
     let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     BTreeMap::from([pair("SecretARN", arn.as_str()), pair("SecretVersionId", version)])

@@ -1,9 +1,9 @@
-//! Filters of listings. A secret has to match all filters, and of each filter one of its values and all values that it
-//! negates.
+//! Filters for secret listings. A secret must match every filter. Within a filter, it must match at least one positive
+//! value, if there are any, and no negated value.
 //!
-//! Filters are prepared once for a request, the words of a secret are found once for all filters, and each of them is
-//! looked up among the sought words. So the work for a secret grows with its own length, and hardly with that of the
-//! filters.
+//! Filters are compiled once per request. A secret's attributes are tokenized once for all filters, and each word is
+//! looked up in the sorted search terms. The cost per secret therefore grows with the size of the secret, and barely
+//! with the size of the filters.
 
 use state::Secret;
 use types::{ApiError, Region, limits};
@@ -11,21 +11,21 @@ use types::{ApiError, Region, limits};
 use super::validate::{Filter, FilterKey, FilterValue};
 use crate::pipeline::budget::Work;
 
-/// Steps of comparing one attribute with one prefix.
+/// Cost in steps of comparing one attribute with one prefix.
 const STEPS_PER_PREFIX: u64 = 4;
-/// Steps of finding the words of an attribute, for each of its bytes.
+/// Cost in steps of tokenizing one byte of an attribute.
 const STEPS_PER_BYTE: u64 = 8;
-/// Steps of comparing a word with a sought one.
+/// Cost in steps of comparing a word with a search term.
 const STEPS_PER_COMPARISON: u64 = 6;
 
-/// The filters of a listing, prepared for many secrets.
+/// A listing's filters, compiled for matching against many secrets.
 pub(super) struct Filters<'r>(Vec<Prepared<'r>>);
 
 struct Prepared<'r> {
     key: FilterKey,
-    /// Words of which one must match, if the filter has any.
+    /// Positive values. At least one must match, unless there are none.
     wanted: Vec<Sought<'r>>,
-    /// None of them may match.
+    /// Negated values. None may match.
     unwanted: Vec<Sought<'r>>,
 }
 
@@ -37,15 +37,15 @@ struct Sought<'r> {
 impl<'r> Filters<'r> {
     pub(super) fn new(filters: &'r [Filter]) -> Self {
         let mut prepared: Vec<_> = filters.iter().map(Prepared::new).collect();
-        // A secret that a cheap filter excludes is not searched for words.
+        // Run cheap filters first, so that the secrets they exclude are never tokenized.
         prepared.sort_by_key(|filter| filter.searches_words());
         Self(prepared)
     }
 
-    /// Returns whether the secret matches every filter; `primary` is the region of its primary, if it is replicated.
+    /// Returns whether the secret matches every filter. `primary` is the secret's primary region, if it is replicated.
     ///
     /// # Errors
-    /// Those of [`Work::pause`].
+    /// Propagates errors from [`Work::pause`].
     pub(super) async fn match_secret(
         &self,
         secret: &Secret,
@@ -104,7 +104,7 @@ impl<'r> Prepared<'r> {
         Ok(true)
     }
 
-    /// Returns whether the secret has the attribute with the sought text.
+    /// Returns whether the filtered attribute matches one filter value.
     async fn finds(
         &self,
         sought: &Sought<'_>,
@@ -123,13 +123,13 @@ impl<'r> Prepared<'r> {
             FilterKey::TagKey => tags().any(|tag| tag.key.starts_with(sought.text)),
             FilterKey::TagValue => tags().any(|tag| tag.value.starts_with(sought.text)),
             FilterKey::PrimaryRegion => primary.is_some_and(|region| region.as_str().starts_with(sought.text)),
-            // No secret is managed by a service.
+            // No secret has an owning service.
             FilterKey::OwningService | FilterKey::Description | FilterKey::All => false,
         })
     }
 }
 
-/// A secret, and the words of the attributes that were searched so far.
+/// A secret, with a cache of the attributes tokenized so far.
 struct Attributes<'s> {
     secret: &'s Secret,
     words: Vec<Vec<&'s str>>,
@@ -140,7 +140,7 @@ impl<'s> Attributes<'s> {
         Self { secret, words: Vec::new() }
     }
 
-    /// The attribute at a place: the description, the name, and then the keys and the values of the tags.
+    /// Returns the attribute at an index. The order is description, name, then each tag's key and value.
     fn text(&self, place: usize) -> Option<&'s str> {
         match place.checked_sub(2) {
             None if place == 0 => Some(self.secret.description.as_deref().unwrap_or_default()),
@@ -152,7 +152,8 @@ impl<'s> Attributes<'s> {
         }
     }
 
-    /// The words of the attribute at a place, if there is one. Callers ask for one place after the other.
+    /// Returns the words of the attribute at an index, if there is one. Callers must visit indices in ascending order,
+    /// without gaps.
     fn words(&mut self, place: usize, work: &Work) -> Option<&[&'s str]> {
         if place == self.words.len() {
             let text = self.text(place)?;
@@ -167,7 +168,7 @@ const fn searches_words(key: FilterKey) -> bool {
     matches!(key, FilterKey::Description | FilterKey::All)
 }
 
-/// A prefix that every match's name has, if the filters ask for one.
+/// Returns the name prefix that all matches share, if the filters require one.
 pub(super) fn name_prefix(filters: &[Filter]) -> Option<&str> {
     filters.iter().find_map(|filter| match (filter.key, filter.values.as_slice()) {
         (FilterKey::Name, [FilterValue { negated: false, text }]) => Some(text.as_str()),
@@ -175,12 +176,12 @@ pub(super) fn name_prefix(filters: &[Filter]) -> Option<&str> {
     })
 }
 
-/// The sought words, in lower case and in order. No word is the beginning of another one: a text that has the longer
-/// word has both.
+/// Search terms, lowercased and sorted. No term is a prefix of another, because a text that matches the longer term
+/// matches both.
 #[derive(Default)]
 struct Words(Vec<Vec<u8>>);
 
-/// The sought words that were found, a bit for each. There are no more words than characters.
+/// Bit set of matched search terms. A filter value cannot have more words than characters.
 type Found = [u64; limits::FILTER_VALUE_CHARS.div_ceil(64)];
 
 impl Words {
@@ -189,7 +190,7 @@ impl Words {
         words.sort_unstable();
         let mut distinct: Vec<Vec<u8>> = Vec::with_capacity(words.len());
         for word in words {
-            // A word that begins with this one comes right after it.
+            // After sorting, a prefix comes directly before a word that extends it.
             if distinct.last().is_some_and(|last| word.starts_with(last)) {
                 distinct.pop();
             }
@@ -198,7 +199,7 @@ impl Words {
         Self(distinct)
     }
 
-    /// Returns whether one of the attributes that a filter searches has all the words.
+    /// Returns whether any single attribute that the filter covers matches all search terms.
     async fn are_in_one_of(
         &self,
         attributes: &mut Attributes<'_>,
@@ -217,14 +218,14 @@ impl Words {
         Ok(false)
     }
 
-    /// The steps of looking so many words up.
+    /// Returns the cost in steps of looking up `words` words.
     fn steps(&self, words: usize) -> u64 {
         let comparisons = 1 + u64::from((self.0.len() + 1).ilog2());
         STEPS_PER_COMPARISON * comparisons * (words as u64 + 1)
     }
 
-    /// Returns whether each of the sought words begins one of `words`, in any case of letters. No words are found
-    /// nowhere.
+    /// Returns whether every search term is a case-insensitive prefix of one of `words`. An empty set of terms matches
+    /// nothing.
     fn are_in(&self, words: &[&str]) -> bool {
         let (mut found, mut missing) = (Found::default(), self.0.len());
         for position in words.iter().filter_map(|word| self.beginning_of(word)) {
@@ -241,8 +242,8 @@ impl Words {
         false
     }
 
-    /// The position of the sought word that this word begins with. It is the last sought word that does not come after
-    /// this one, since only words with the same beginning stand between a word and its continuations.
+    /// Returns the index of the search term that is a prefix of `word`. The only candidate is the last term that does
+    /// not sort after `word`, because anything that sorts between a prefix and its extension has that prefix too.
     fn beginning_of(&self, word: &str) -> Option<usize> {
         let small = || word.bytes().map(|byte| byte.to_ascii_lowercase());
         let behind = self.0.partition_point(|sought| sought.iter().copied().le(small()));
@@ -253,8 +254,8 @@ impl Words {
     }
 }
 
-/// The words of a text, as AWS finds them. They end at whitespace and special characters, and [`begins_word`] says
-/// where else.
+/// Splits a text into words as AWS does: at whitespace, at special characters, and wherever [`begins_word`] finds a
+/// boundary.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(is_separator).flat_map(humps).filter(|word| !word.is_empty())
 }
@@ -278,8 +279,8 @@ fn humps(word: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Returns whether a word begins at `c`: a capital behind a small letter or before one, or a digit behind a letter. So
-/// `SecretFTag` is Secret, F and Tag, and `COMPANYthings` is COMPAN and Ythings.
+/// Returns whether a word starts at `c`: an uppercase letter next to a lowercase one, or a digit after a letter.
+/// `SecretFTag` splits into Secret, F and Tag, and `COMPANYthings` into COMPAN and Ythings.
 fn begins_word(before: char, c: char, after: Option<char>) -> bool {
     let is_beside_small = before.is_lowercase() || after.is_some_and(char::is_lowercase);
     c.is_uppercase() && is_beside_small || c.is_ascii_digit() && before.is_alphabetic()
@@ -294,7 +295,7 @@ mod tests {
 
     use super::*;
 
-    /// Matches within one turn.
+    /// Evaluates the filters within one time slice.
     fn matches_all(filters: &[Filter], secret: &Secret, primary: Option<&Region>) -> bool {
         let work = Work::until(std::time::Instant::now());
         let matched = Filters::new(filters).match_secret(secret, primary, &work).now_or_never();
@@ -475,7 +476,7 @@ mod tests {
     }
 
     proptest! {
-        /// The sought words one by one, each against all words of the attribute.
+        /// The reference implementation checks each search term against every word of the attribute.
         #[test]
         fn words_are_found_as_if_each_was_sought_alone(sought in "[aAbB1é /]{0,12}", attribute in "[aAbB1é /]{0,16}") {
             let begins = |begin: &str| {
@@ -502,8 +503,8 @@ mod tests {
         assert_eq!((ten - one) / 9 + STEPS_PER_BYTE * (words.len() as u64 + 1), one);
     }
 
-    /// Ten values of as many words as they can have, sought in the longest attributes: the steps are those of reading
-    /// the secret once for each value, not once for each word.
+    /// Searches maximum-length attributes for ten values, each with as many words as fit. The cost must be one pass
+    /// over the secret per value, not one per word.
     #[test]
     fn the_work_for_a_secret_does_not_grow_with_the_words_that_are_sought() {
         let many_words = |chars: usize| "zz ".repeat(chars / 3);

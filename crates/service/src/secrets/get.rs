@@ -1,4 +1,4 @@
-//! GetSecretValue.
+//! The GetSecretValue operation.
 
 use state::{Secret, VersionEntry};
 use types::{ApiError, ErrorCode, StagingLabel, VersionId};
@@ -12,7 +12,7 @@ use crate::pipeline::vault::SecretValue;
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {
-    /// Reads a version's value, by id, by label, or the current one.
+    /// Reads the value of a version selected by ID or staging label, or else of the current version.
     GetSecretValue(GetSecretValueInput => GetSecretValueRequest) -> GetSecretValueOutput = validate::get_secret_value;
 }
 
@@ -22,7 +22,7 @@ impl Read for GetSecretValue {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let secret = ctx.live_secret(&request.secret)?;
         let entry = version(secret, request.version_id.as_ref(), request.version_stage.as_ref())?;
-        // The placeholder that a rotation begins with is there, but has nothing to read.
+        // The placeholder version that starts a rotation exists but has no value.
         let missing = || match (&request.version_stage, &request.version_id) {
             (None, Some(id)) => no_version(id),
             (Some(stage), _) => no_stage(stage),
@@ -34,7 +34,7 @@ impl Read for GetSecretValue {
     }
 }
 
-/// The value of a secret's current version, and that version.
+/// Returns the value of a secret's current version, along with that version.
 ///
 /// # Errors
 /// ResourceNotFound, DecryptionFailure.
@@ -47,7 +47,7 @@ pub(super) fn current<'a>(
     Ok((output, entry))
 }
 
-/// The value of a version, whatever its labels; `None` if there is no such version, or none with a value.
+/// Returns the value of a version, regardless of its labels, or `None` if the version does not exist or has no value.
 ///
 /// # Errors
 /// AccessDenied, DecryptionFailure.
@@ -60,7 +60,7 @@ pub(crate) fn value_of(
     Ok(open(secret, entry, ctx)?.map(|output| output.value))
 }
 
-/// The version's value, if it has one.
+/// Decrypts the version's value, if it has one.
 fn open(
     secret: &Secret,
     entry: &VersionEntry,

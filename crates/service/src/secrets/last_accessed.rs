@@ -1,12 +1,14 @@
-//! LastAccessedDate: the first read of a version on a UTC day is dated, in one command with all reads that wait.
+//! Maintains LastAccessedDate. The first read of a version on each UTC day is recorded, batched into one command with
+//! all other waiting reads.
 //!
-//! A read waits for its date at most [`limits::TOUCH_WAIT`] and is answered in any case. Whether it is the first is
-//! seen on the state that it is answered from, so later reads of the day cost nothing. A date is no change in the sense
-//! of LastChangedDate.
+//! A read waits at most [`limits::TOUCH_WAIT`] for the update and succeeds either way. Whether it is the first of the
+//! day is determined from the state that serves it, so later reads cost nothing. The update does not affect
+//! LastChangedDate.
 //!
-//! The day is that of the reading node's clock, and `apply` writes no day that lies after log time. A node whose clock
-//! is ahead of log time by a midnight asks for a day that `apply` does not write yet: until that day has come, each of
-//! its reads waits for a round. The log gets one command a round from the node, however many reads there are.
+//! The day comes from the reading node's clock, and `apply` never writes a day later than log time. If a node's clock
+//! has passed midnight and log time has not, the node requests a day that `apply` will not write yet, so each of its
+//! reads waits for a round until log time catches up. The node proposes one command per round, however many reads there
+//! are.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,11 +27,11 @@ use crate::pipeline::replicated::{Propose, Replicated, proposer};
 pub(crate) struct FirstRead {
     pub(crate) access: Access,
     pub(crate) day: Timestamp,
-    /// The index of the state on which it was the first.
+    /// Log index of the state in which it was the first.
     pub(crate) decided_at: u64,
 }
 
-/// Gathers reads into rounds, one round after the other.
+/// Batches LastAccessedDate updates into consecutive rounds.
 pub(crate) struct Touches {
     rounds: Mutex<Rounds>,
     propose: Box<Propose>,
@@ -37,17 +39,17 @@ pub(crate) struct Touches {
 
 #[derive(Default)]
 struct Rounds {
-    /// Batch that a task is proposing.
+    /// The batch that is being proposed.
     under_way: Option<Batch>,
     next: Option<Batch>,
 }
 
 struct Batch {
-    /// The latest of its reads: one around midnight may count for the day after.
+    /// The latest day of any read in the batch. A read just before midnight may count for the next day.
     day: Timestamp,
     decided_at: u64,
     accesses: BTreeSet<Access>,
-    /// Dropped when the round is over.
+    /// Dropped when the round completes.
     over: watch::Sender<()>,
 }
 
@@ -56,11 +58,11 @@ impl Touches {
         Arc::new(Self { rounds: Mutex::default(), propose: proposer(replicated) })
     }
 
-    /// Has a read dated, and waits for that at most [`limits::TOUCH_WAIT`]. Nothing comes of it without a quorum, or
-    /// when too many wait already.
+    /// Records a read and waits at most [`limits::TOUCH_WAIT`] for the update. The update is dropped if there is no
+    /// quorum or the batch is full.
     pub(crate) async fn touch(self: &Arc<Self>, read: FirstRead) {
         if let Some(mut over) = self.join(read) {
-            // An error is what it waits for: nothing is ever sent.
+            // Nothing is ever sent: the error from the dropped sender signals completion.
             let _ = tokio::time::timeout(limits::TOUCH_WAIT, over.changed()).await;
         }
     }
@@ -78,7 +80,7 @@ impl Touches {
         Some(over)
     }
 
-    /// Proposes one batch after the other until none waits.
+    /// Proposes batches until none is waiting.
     async fn run(self: Arc<Self>) {
         while let Some(proposal) = self.proposal() {
             let receipt = (self.propose)(proposal, Instant::now() + limits::TOUCH_WAIT).await;
@@ -90,7 +92,7 @@ impl Touches {
         }
     }
 
-    /// The command that the current round proposes.
+    /// Builds the proposal for the current round.
     fn proposal(&self) -> Option<Proposal> {
         let rounds = self.lock();
         let batch = rounds.under_way.as_ref()?;
@@ -103,7 +105,7 @@ impl Touches {
     }
 
     fn lock(&self) -> MutexGuard<'_, Rounds> {
-        // Every change of the rounds is one assignment.
+        // Poisoning is harmless, because every update is a single assignment.
         self.rounds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -117,7 +119,7 @@ impl Batch {
         self.day >= read.day && self.accesses.contains(&read.access)
     }
 
-    /// Takes a read in, if there is room.
+    /// Adds a read, or returns `None` if the batch is full.
     fn add(&mut self, read: &FirstRead) -> Option<watch::Receiver<()>> {
         if self.accesses.len() == limits::TOUCHES_PER_COMMAND && !self.accesses.contains(&read.access) {
             return None;
@@ -130,7 +132,7 @@ impl Batch {
 }
 
 impl RequestContext<'_> {
-    /// Notes that a version has been read, unless it is known that it was today.
+    /// Updates a version's last-accessed date, unless it is already today.
     pub(crate) async fn touch(&self, secret: &Secret, entry: &VersionEntry) {
         let day = self.now.start_of_day();
         if secret.last_accessed >= Some(day) && entry.last_accessed >= Some(day) {

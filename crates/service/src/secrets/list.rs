@@ -1,10 +1,10 @@
-//! ListSecrets.
+//! The ListSecrets operation.
 //!
-//! The state keeps secrets in the orders of creation and of names, and a node the orders by date that it is asked for
-//! (`date_index.rs`). So a page walks on from where the last one ended.
+//! The state indexes secrets by creation order and by name, and each node builds date indexes on demand (`DateOrders`).
+//! A page therefore resumes where the previous one ended.
 //!
-//! A listing by a prefix of names uses the order of names where few secrets have the prefix, and walks in the order of
-//! creation where that fills a page sooner. Neither alone would do for a million secrets.
+//! A listing filtered by name prefix uses the name index if few secrets have the prefix, and scans in creation order if
+//! that fills a page sooner. Neither strategy alone scales to a million secrets.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
@@ -23,20 +23,19 @@ use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
-/// Steps of looking at one secret, its filters apart.
+/// Cost in steps of visiting one secret, excluding filters.
 const STEPS_PER_SECRET: u64 = 512;
 
-/// Steps of counting one name.
+/// Cost in steps of counting one name.
 const STEPS_PER_NAME: u64 = 16;
 
-/// Secrets of a region up to which a page by date looks at all of them. No order is made for so few.
+/// Up to this many secrets in a region, a listing sorted by date scans them all instead of building an index.
 const FEW: usize = 1_000;
 
-/// The part of a request's steps after which a page ends, if another one can go on there.
+/// A page that can be resumed ends once it has spent 1/N of the request's remaining step budget.
 const PART_OF_A_PAGE: u64 = 4;
 
 use_case! {
-    /// Lists the metadata of secrets.
     ListSecrets(ListSecretsInput => ListSecretsRequest) -> ListSecretsOutput = |input, _| validate::list_secrets(input);
 }
 
@@ -60,10 +59,10 @@ fn listing<'a>(request: &'a ListSecretsRequest, ctx: &'a RequestContext<'_>, lis
     Listing { lister, principal: &ctx.principal, namespace: &ctx.namespace, request }
 }
 
-/// One page of secrets, and the token of the next one.
+/// Returns one page of secrets and the token for the next page.
 ///
 /// # Errors
-/// InvalidNextToken; those of [`Work::pause`](crate::pipeline::budget::Work::pause).
+/// InvalidNextToken, or any error from [`Work::pause`](crate::work::Work::pause).
 pub(super) async fn page(
     request: &ListSecretsRequest,
     ctx: &RequestContext<'_>,
@@ -98,7 +97,7 @@ async fn walk(listing: &Listing<'_>, ctx: &RequestContext<'_>) -> Result<Page, A
     }
 }
 
-/// One page, and where it ended if there may be another.
+/// One page of results, with its end position if more may follow.
 struct Page {
     secrets: Vec<Arc<Secret>>,
     ended_at: Option<Position>,
@@ -111,17 +110,17 @@ struct Scan<'a> {
     request: &'a ListSecretsRequest,
     filters: Filters<'a>,
     looked_at: usize,
-    /// The steps that are left when the page has taken as many as one should.
+    /// The page ends when the remaining step budget drops to this value.
     enough: u64,
 }
 
 impl<'a> Scan<'a> {
-    /// Takes the first matches of candidates that come in the listing's order.
+    /// Collects the first matches from candidates that are already in listing order.
     async fn walk(&mut self, candidates: Candidates<'_>) -> Result<Page, ApiError> {
         let mut page = Page { secrets: Vec::new(), ended_at: None };
         let mut last: Option<&Arc<Secret>> = None;
         for uid in candidates {
-            // At least one secret is looked at, so that a caller who goes on comes to the end.
+            // Always visit at least one secret, so that pagination terminates.
             if let Some(last) = last.filter(|_| self.has_looked_at_enough()) {
                 page.ended_at = Some(Position::of(last, self.request.sort_by));
                 break;
@@ -139,14 +138,14 @@ impl<'a> Scan<'a> {
         Ok(page)
     }
 
-    /// Takes the first matches, in the listing's order, of candidates that come in any order.
+    /// Collects the first matches, in listing order, from unordered candidates.
     async fn select(&mut self, index: &NamespaceIndex, after: Option<Position>) -> Result<Page, ApiError> {
         let ListSecretsRequest { sort_by, descending, max_results, .. } = *self.request;
         let candidates: Candidates<'_> = match name_prefix(&self.request.filters) {
             Some(_) => by_name(index, self.request, None),
             None => Box::new(index.by_creation.iter().copied()),
         };
-        // One more than the page tells whether there is another.
+        // Keep one extra entry to detect whether there is another page.
         let mut first = BTreeMap::new();
         for uid in candidates {
             let Some(secret) = self.look_at(uid).await? else { continue };
@@ -179,7 +178,7 @@ impl<'a> Scan<'a> {
         self.looked_at >= limits::LIST_SCAN_ENTRIES || self.ctx.work.steps.left() <= self.enough
     }
 
-    /// The secret, after others had their turn.
+    /// Looks up a secret, after charging for it and yielding to other requests if necessary.
     async fn look_at(&mut self, uid: SecretUid) -> Result<Option<&'a Arc<Secret>>, ApiError> {
         self.looked_at += 1;
         self.ctx.work.steps.take(STEPS_PER_SECRET);
@@ -195,8 +194,8 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// Returns whether few names have the prefix that the filters ask for. Then it is less work to look at all of them than
-/// to find a page of them in the order of creation.
+/// Returns whether so few names have the filters' prefix that scanning them all is cheaper than filling a page in
+/// creation order.
 fn are_few(index: &NamespaceIndex, request: &ListSecretsRequest, ctx: &RequestContext<'_>) -> bool {
     if name_prefix(&request.filters).is_none() {
         return false;
@@ -206,7 +205,7 @@ fn are_few(index: &NamespaceIndex, request: &ListSecretsRequest, ctx: &RequestCo
     by_name(index, request, None).nth(few).is_none()
 }
 
-/// The date of an order that the state does not keep.
+/// Returns the date to sort by, if the state has no index for this sort order.
 const fn date(sort_by: SortBy) -> Option<SecretDate> {
     match sort_by {
         SortBy::LastChangedDate => Some(SecretDate::Changed),
@@ -250,11 +249,11 @@ fn by_name<'a>(index: &'a NamespaceIndex, request: &ListSecretsRequest, after: O
     }
 }
 
-/// The bounds of all names with that prefix; `None` when no name has it.
+/// Returns the range of all names with the prefix, or `None` if no valid name can have it.
 pub(crate) fn name_bounds(prefix: Option<&str>) -> Option<(Bound<SecretName>, Bound<SecretName>)> {
     let Some(prefix) = prefix.filter(|prefix| !prefix.is_empty()) else { return Some((Unbounded, Unbounded)) };
     let first = SecretName::parse(prefix).ok()?;
-    // No character of a name is greater than `z`.
+    // `z` is the greatest character allowed in a name.
     let last = SecretName::parse(&format!("{prefix:z<width$}", width = limits::SECRET_NAME_CHARS)).ok()?;
     Some((Included(first), Included(last)))
 }

@@ -1,4 +1,4 @@
-//! The operations on secrets. They check in AWS's order: existence, deletion window, the rest.
+//! Secrets Manager operations. Checks run in AWS's order: existence, then scheduled deletion, then everything else.
 
 pub(crate) mod backed_up;
 mod batch_get;
@@ -59,17 +59,17 @@ use messages::SecretOutput;
 
 const SUFFIX_ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
-/// The answer of a write that returns only the secret's ARN and name.
+/// Builds the response for a write that returns only the secret's ARN and name.
 fn secret_output(applied: Applied) -> Option<SecretOutput> {
     let Applied::Written { arn, name, .. } = applied else { return None };
     Some(SecretOutput { arn, name })
 }
 
-/// An ARN that no secret has had: its suffix is drawn here.
+/// Generates a new ARN with a random suffix.
 pub(crate) fn new_arn(namespace: &Namespace, name: &SecretName) -> SecretArn {
     let mut suffix = String::with_capacity(ARN_SUFFIX_CHARS);
     while suffix.len() < ARN_SUFFIX_CHARS {
-        // Six bits draw from 64, and the two that stand for no character are drawn again: no character is favoured.
+        // Rejection sampling avoids bias: six bits give 64 values, and the two outside the alphabet are discarded.
         let drawn = key_service::random::<{ 2 * ARN_SUFFIX_CHARS }>();
         let characters = drawn.iter().filter_map(|byte| SUFFIX_ALPHABET.get(usize::from(byte & 0x3f)));
         suffix.extend(characters.map(|&byte| char::from(byte)).take(ARN_SUFFIX_CHARS - suffix.len()));
@@ -97,7 +97,7 @@ mod tests {
             assert!(suffix.starts_with('-'), "{suffix}");
             suffix[1..].chars().for_each(|c| *seen.entry(c).or_default() += 1);
         }
-        // 60,000 draws from 62: 968 expected, standard deviation 31; a modulo bias would give 1,170.
+        // 60,000 samples over 62 characters: 968 expected, standard deviation 31. Modulo bias would give 1,170.
         assert_eq!(seen.len(), 62);
         assert!(seen.values().all(|count| (968 - 186..968 + 186).contains(count)), "{seen:?}");
     }

@@ -1,4 +1,4 @@
-//! NextToken: where the next page of a listing begins, sealed for the listing that it belongs to.
+//! Pagination tokens (NextToken): the position of the next page, encrypted and bound to the listing that issued it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use super::validate::{ListSecretsRequest, SortBy};
 
-/// The first byte of a token's binding, so that no token of one kind of listing is good for another.
+/// The first byte of a token's binding. It keeps a token for one kind of listing from being valid for another.
 const LIST_VERSIONS: u8 = 2;
 
 /// The operations that list secrets.
@@ -19,7 +19,7 @@ pub(super) enum Lister {
     BatchGetSecretValue = 3,
 }
 
-/// A place in a listing. Uids break ties: they are given in the order of creation and never twice.
+/// A position in a listing. UIDs break ties: they are assigned in creation order and never reused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Position {
     Created(SecretUid),
@@ -28,7 +28,6 @@ pub(super) enum Position {
 }
 
 impl Position {
-    /// The position of the secret in that order.
     pub(super) fn of(secret: &Secret, sort_by: SortBy) -> Self {
         match sort_by {
             SortBy::CreatedDate => Self::Created(secret.uid),
@@ -73,7 +72,7 @@ impl Position {
     }
 }
 
-/// One listing: its caller, its filters and its order. The size of the page may change from one to the next.
+/// Identifies a listing by its caller, filters and sort order. The page size may vary between pages.
 pub(super) struct Listing<'a> {
     pub(super) lister: Lister,
     pub(super) principal: &'a Principal,
@@ -82,15 +81,15 @@ pub(super) struct Listing<'a> {
 }
 
 impl Listing<'_> {
-    /// The token of a position in this listing.
+    /// Encrypts a position into a token for this listing.
     pub(super) fn seal(&self, barrier: &Barrier, position: &Position) -> String {
         seal(barrier, &self.bytes(), &position.encode())
     }
 
-    /// The position that a token of this listing stands for.
+    /// Decrypts a token into a position.
     ///
     /// # Errors
-    /// InvalidNextToken for any other token.
+    /// InvalidNextToken if this listing did not issue the token.
     pub(super) fn open(&self, barrier: &Barrier, token: &str) -> Result<Position, ApiError> {
         open(barrier, &self.bytes(), token)
             .and_then(|opened| Position::decode(&opened))
@@ -98,7 +97,7 @@ impl Listing<'_> {
             .ok_or_else(not_of_this_listing)
     }
 
-    /// The binding of a token: unambiguous, and equal for equal listings.
+    /// Encodes the listing as the token's binding. The encoding is deterministic and unambiguous.
     fn bytes(&self) -> Vec<u8> {
         let ListSecretsRequest { filters, sort_by, descending, include_planned_deletion, .. } = self.request;
         let mut bytes =
@@ -119,7 +118,8 @@ impl Listing<'_> {
     }
 }
 
-/// One listing of a secret's versions by one caller. A secret made again under the same name is another one.
+/// Identifies one caller's listing of a secret's versions. A secret re-created under the same name counts as a
+/// different secret.
 pub(super) struct VersionListing<'a> {
     pub(super) principal: &'a Principal,
     pub(super) arn: &'a SecretArn,
@@ -127,15 +127,15 @@ pub(super) struct VersionListing<'a> {
 }
 
 impl VersionListing<'_> {
-    /// The token of the place behind the version of that part number.
+    /// Returns a token that resumes after the version with this part number.
     pub(super) fn seal(&self, barrier: &Barrier, part: u64) -> String {
         seal(barrier, &self.bytes(), &part.to_le_bytes())
     }
 
-    /// The part number that a token of this listing stands for.
+    /// Decrypts a token into a part number.
     ///
     /// # Errors
-    /// InvalidNextToken for any other token.
+    /// InvalidNextToken if this listing did not issue the token.
     pub(super) fn open(&self, barrier: &Barrier, token: &str) -> Result<u64, ApiError> {
         let opened = open(barrier, &self.bytes(), token).ok_or_else(not_of_this_listing)?;
         opened[..].try_into().map(u64::from_le_bytes).map_err(|_| not_of_this_listing())

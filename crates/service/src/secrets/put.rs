@@ -1,4 +1,4 @@
-//! PutSecretValue.
+//! The PutSecretValue operation.
 
 use jiff::Timestamp;
 use state::{Applied, Command, Quota, Secret};
@@ -14,10 +14,10 @@ use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::vault::{SecretValue, VersionOf};
 use crate::pipeline::{Plan, RequestContext, Write};
 
-/// Plans a value for a version of a secret.
+/// Plans the write of a value to a secret version.
 ///
 /// # Errors
-/// AccessDenied; EncryptionFailure when the key of the secret cannot be used.
+/// AccessDenied, or EncryptionFailure if the secret's key is unusable.
 pub(crate) fn plan_value<T>(
     secret: &Secret,
     token: &VersionId,
@@ -42,13 +42,13 @@ pub(crate) fn plan_value<T>(
     })))
 }
 
-/// Tells a caller whose version was refused by the quota when the secret takes the next one, and how to have it take
-/// more. Other refusals stay as they are.
+/// Extends a version quota error with the time at which the next version will be accepted, and with how to raise the
+/// quota. Returns other errors unchanged.
 pub(super) fn with_remedy(refusal: ApiError, target: &SecretTarget, ctx: &RequestContext<'_>) -> ApiError {
     let from = ctx.secret(target).ok().and_then(|secret| ctx.state().takes_version_from(secret, &refusal));
     let from = from.and_then(|from| i64::try_from(from.as_millis()).ok());
     let Some(from) = from.and_then(|from| Timestamp::from_millisecond(from).ok()) else { return refusal };
-    // The next whole second.
+    // Round up to the next whole second.
     let from = Timestamp::from_second(from.as_second().saturating_add(1)).unwrap_or(from);
     let quota = Quota::VersionsPerSecret;
     let message = format!(
@@ -62,9 +62,9 @@ pub(super) fn with_remedy(refusal: ApiError, target: &SecretTarget, ctx: &Reques
 }
 
 use_case! {
-    /// Makes a version.
+    /// Creates a version.
     ///
-    /// Whether the token was used before, and with the same value, is for `apply` to say.
+    /// `apply` decides whether the client request token was already used, and whether with the same value.
     PutSecretValue(PutSecretValueInput => PutSecretValueRequest) -> PutSecretValueOutput = validate::put_secret_value;
 }
 

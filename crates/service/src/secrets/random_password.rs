@@ -1,4 +1,4 @@
-//! GetRandomPassword.
+//! The GetRandomPassword operation.
 
 use types::{ApiError, Plaintext};
 use zeroize::Zeroizing;
@@ -10,7 +10,7 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {
-    /// Makes a password, which is kept nowhere.
+    /// Generates a password without storing it.
     GetRandomPassword(GetRandomPasswordInput => GetRandomPasswordRequest) -> GetRandomPasswordOutput
         = |input, _| validate::get_random_password(input);
 }
@@ -21,7 +21,7 @@ impl Read for GetRandomPassword {
     }
 }
 
-/// A password as a request would get it.
+/// Generates a password exactly as GetRandomPassword does.
 ///
 /// # Errors
 /// ValidationException, InvalidParameter.
@@ -29,7 +29,7 @@ pub(crate) fn random_password(input: GetRandomPasswordInput) -> Result<Plaintext
     Ok(password(&validate::get_random_password(input)?, &mut Draws::default()))
 }
 
-/// One character of each required type, others of any, and all of them in an order that is drawn too.
+/// Picks one character of each required type, fills up from all allowed characters, and shuffles the result.
 fn password(request: &GetRandomPasswordRequest, draws: &mut Draws) -> Plaintext {
     let any = request.types.concat();
     let mut characters = Zeroizing::new(Vec::with_capacity(request.length));
@@ -45,7 +45,7 @@ fn password(request: &GetRandomPasswordRequest, draws: &mut Draws) -> Plaintext 
     Plaintext::copy_from(&characters)
 }
 
-/// Numbers of the operating system, two bytes a draw, fetched in blocks.
+/// Buffered randomness from the operating system, consumed two bytes at a time.
 #[derive(Default)]
 struct Draws {
     block: Zeroizing<Vec<u8>>,
@@ -58,8 +58,8 @@ impl Draws {
         characters[self.below(characters.len())]
     }
 
-    /// A number below `end`, which is at least 1 and less than 65,536. The numbers that the last, incomplete round of
-    /// `end` would favour are drawn again.
+    /// Returns a uniform random number below `end`, which must be in `1..65_536`. Uses rejection sampling to avoid
+    /// modulo bias.
     fn below(&mut self, end: usize) -> usize {
         let round = (usize::from(u16::MAX) + 1) / end * end;
         loop {
@@ -138,11 +138,11 @@ mod tests {
             let mut seen = BTreeMap::<usize, u32>::new();
             let rounds = 4_000 * u32::try_from(end).unwrap();
             (0..rounds).for_each(|_| *seen.entry(draws.below(end)).or_default() += 1);
-            // 4,000 expected of each, standard deviation at most 63.
+            // Each value is expected 4,000 times, with a standard deviation of at most 63.
             assert_eq!(seen.len(), end);
             assert!(seen.values().all(|count| (4_000 - 400..=4_000 + 400).contains(count)), "{end}: {seen:?}");
         }
-        // Of four types in four places, the digit stands in each place equally often.
+        // With four types in four positions, the digit is equally likely to be in each position.
         let mut places = [0_u32; 4];
         for _ in 0..4_000 {
             places[made(of_length(4)).find(|c: char| c.is_ascii_digit()).unwrap()] += 1;

@@ -1,7 +1,7 @@
-//! The operations on the regions of a secret, and how they are described.
+//! Multi-region replication of secrets: the operations and the replication status.
 //!
-//! Regions of one cluster share its log: what a command does, it has done in all of them, and there is no status but
-//! that it was done or could not be.
+//! All regions of a cluster share one Raft log, so a command takes effect in all of them atomically. Replication has
+//! either succeeded or failed, and is never in progress.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -37,7 +37,6 @@ const NO_VALUES_TO_STAND_ALONE: &str = "The replica has values that its own KMS 
 const NO_CROSS_ACCOUNT: &str = "Replication to other accounts is not available here.";
 
 use_case! {
-    /// Replicates a secret to more regions.
     ReplicateSecretToRegions(ReplicateSecretToRegionsInput => ReplicateSecretToRegionsRequest) -> ReplicationOutput
         = validate::replicate_secret_to_regions;
 }
@@ -54,7 +53,7 @@ impl Write for ReplicateSecretToRegions {
         may_wrap_for(&keys, secret, ctx)?;
         let in_sync: Vec<_> = ctx.state().replicas_shown(secret).collect();
         let there = |to: &NewReplica<'_>| in_sync.iter().find(|replica| replica.namespace.region == to.region);
-        // If the request names no key, an existing replica stays as it is.
+        // Leave an existing replica unchanged unless the request names a key for it.
         replicas.replicas.retain(|to| to.given.is_some() || there(to).is_none());
         let leaves = |to: &NewReplica<'_>| there(to).filter(|replica| replica.kms_key_id != to.kms_key_id());
         let add = replicas.into_command(|to| match (to.key, leaves(to)) {
@@ -73,7 +72,7 @@ impl Write for ReplicateSecretToRegions {
 }
 
 use_case! {
-    /// Deletes replicas of a secret, at once.
+    /// Deletes replicas of a secret immediately.
     RemoveRegionsFromReplication(RemoveRegionsFromReplicationInput => RemoveRegionsFromReplicationRequest)
         -> ReplicationOutput = validate::remove_regions_from_replication;
 }
@@ -98,7 +97,7 @@ impl Write for RemoveRegionsFromReplication {
 }
 
 use_case! {
-    /// Makes a replica a secret of its own.
+    /// Promotes a replica to a standalone secret.
     StopReplicationToReplica(StopReplicationToReplicaInput => StopReplicationToReplicaRequest)
         -> StopReplicationToReplicaOutput = validate::stop_replication_to_replica;
 }
@@ -106,7 +105,7 @@ use_case! {
 impl Write for StopReplicationToReplica {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = ctx.live_secret(&request.secret)?;
-        // The replica gets its missing wraps from the primary now or never.
+        // This is the last chance to rewrap the replica's missing data keys from the primary.
         if let Some(command) = missing_wraps(secret, ctx.state(), ctx.vault) {
             return Ok(Plan::Prepare(Command::WrapForReplica(command)));
         }
@@ -128,7 +127,7 @@ impl Write for StopReplicationToReplica {
 }
 
 use_case! {
-    /// Refuses: the other account would be one of this cluster, and how AWS links the two is not known.
+    /// Always fails: the other account would be in this same cluster, and it is not known how AWS links the two.
     AssociateCrossAccountReplica(AssociateCrossAccountReplicaInput => CrossAccountReplicaRequest) -> Infallible
         = validate::associate_cross_account_replica;
     /// Refuses for the same reason.
@@ -154,29 +153,28 @@ pub(super) fn no_cross_account() -> ApiError {
     ApiError::new(ErrorCode::InvalidRequest, NO_CROSS_ACCOUNT)
 }
 
-/// Replicas that a request asks for.
+/// The replicas that a request adds.
 pub(super) struct NewReplicas<'a> {
     replicas: Vec<NewReplica<'a>>,
-    /// The secrets that give way, if any may.
+    /// The existing secrets to overwrite, if the request forces overwriting.
     force: Option<Vec<SecretArn>>,
 }
 
-/// A replica that a request asks for.
 pub(super) struct NewReplica<'a> {
     region: Region,
     key: ReplicaKey<'a>,
-    /// The key's name in the request.
+    /// The key identifier as given in the request.
     given: Option<&'a str>,
     alias: Option<AliasName>,
 }
 
-/// The key of a replica that a request asks for.
+/// The KMS key of a requested replica.
 #[derive(Clone, Copy)]
 enum ReplicaKey<'a> {
     Found(&'a Arc<EncryptionKey>),
-    /// The default key, which was not needed so far.
+    /// The default key, which has not been created yet.
     Missing,
-    /// There is none of that name, or it cannot be used: the secret is there all the same, without the replica.
+    /// The key does not exist or is unusable. Only this replica fails; the primary secret is unaffected.
     Unusable,
 }
 
@@ -193,11 +191,11 @@ impl NewReplica<'_> {
     }
 }
 
-/// The replicas that a request of the view's region asks for, of a secret of that name.
+/// Resolves the requested replicas of the secret `name` in the request's region.
 ///
 /// # Errors
-/// InvalidParameter for its own region and for one that the cluster does not serve; AccessDenied when one is to take
-/// the place of a secret that the caller may not delete.
+/// InvalidParameter if a replica's region is the request's own or is not served by the cluster. AccessDenied if a
+/// replica would overwrite a secret that the caller may not delete.
 pub(super) fn new_replicas<'a>(
     asked: &'a AskedReplicas,
     name: &SecretName,
@@ -222,16 +220,16 @@ pub(super) fn new_replicas<'a>(
     Ok(NewReplicas { replicas, force })
 }
 
-/// The secrets that replicas of that name are to take the place of by force.
+/// Returns the secrets that forced replication of `name` would overwrite.
 ///
 /// # Errors
-/// AccessDenied when the caller may not delete one of them.
+/// AccessDenied if the caller may not delete one of them.
 fn replaced(asked: &AskedReplicas, name: &SecretName, ctx: &RequestContext<'_>) -> Result<Vec<SecretArn>, ApiError> {
     let mut replaced = Vec::new();
     for region in asked.regions.iter().filter_map(|asked| asked.region.as_ref()) {
         let there = ctx.in_region(region);
         let named = there.state().secret_named(&there.namespace, name);
-        // A replica never gives way.
+        // Existing replicas are never overwritten.
         if let Some(secret) = named.filter(|secret| !there.state().is_replica(secret)) {
             may_overwrite(&there, secret)?;
             replaced.push(secret.arn.clone());
@@ -240,7 +238,7 @@ fn replaced(asked: &AskedReplicas, name: &SecretName, ctx: &RequestContext<'_>) 
     Ok(replaced)
 }
 
-/// Records the deletion of the secrets that forced replicas have replaced. `ctx` has the state before the change.
+/// Audits the deletion of secrets that forced replication overwrote. `view` holds the state from before the write.
 pub(super) fn record_overwritten(applied: &Applied, asked: &AskedReplicas, ctx: &RequestContext<'_>) {
     let (true, Applied::Replicated { name, regions, .. }) = (asked.force, applied) else { return };
     for replica in regions.iter().filter(|replica| matches!(replica.status, ReplicaStatus::InSync)) {
@@ -252,7 +250,7 @@ pub(super) fn record_overwritten(applied: &Applied, asked: &AskedReplicas, ctx: 
 }
 
 impl<'a> NewReplicas<'a> {
-    /// The keys by region, as far as there are any, or what makes the first default one that is missing.
+    /// Returns the usable keys by region, or the command that creates the first missing default key.
     pub(super) fn keys(&self, ctx: &RequestContext<'_>) -> Result<Vec<(Region, &'a EncryptionKey)>, Box<Command>> {
         let key = |replica: &NewReplica<'a>| match replica.key {
             ReplicaKey::Found(key) => Some(Ok((replica.region.clone(), key.as_ref()))),
@@ -265,10 +263,8 @@ impl<'a> NewReplicas<'a> {
         self.replicas.iter().filter_map(key).collect()
     }
 
-    /// The part of the command for these replicas, with the wraps of existing versions.
-    ///
-    /// # Errors
-    /// Those of `wraps`.
+    /// Builds the part of the command that adds these replicas. `wraps` supplies the wrapped data keys of existing
+    /// versions, and its errors are propagated.
     pub(super) fn into_command(
         self,
         wraps: impl Fn(&NewReplica<'a>) -> Result<Option<VersionWraps>, ApiError>,
@@ -286,10 +282,8 @@ impl<'a> NewReplicas<'a> {
     }
 }
 
-/// Checks that one command can carry the wraps of so many versions for so many regions.
-///
-/// # Errors
-/// InvalidParameter.
+/// Checks that the wrapped data keys for all versions and regions fit in one command. Fails with InvalidParameter
+/// otherwise.
 fn must_fit(versions: usize, regions: usize) -> Result<(), ApiError> {
     match versions.saturating_mul(regions) {
         0..=limits::WRAPS_PER_COMMAND => Ok(()),
@@ -297,10 +291,8 @@ fn must_fit(versions: usize, regions: usize) -> Result<(), ApiError> {
     }
 }
 
-/// Checks that the caller may wrap the data keys of a secret under the keys of new replicas.
-///
-/// # Errors
-/// AccessDenied.
+/// Checks that the caller may rewrap a secret's data keys under the new replicas' keys. Fails with AccessDenied
+/// otherwise.
 fn may_wrap_for(keys: &[(Region, &EncryptionKey)], secret: &Secret, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     for version in secret.versions.iter().map(|entry| &entry.version) {
         let Some(value) = &version.value else { continue };
@@ -311,16 +303,18 @@ fn may_wrap_for(keys: &[(Region, &EncryptionKey)], secret: &Secret, ctx: &Reques
     Ok(())
 }
 
-/// All versions of a secret that have values under the key of a new replica.
+/// Rewraps the data key of every version that has a value under a new replica's key.
 fn wraps(secret: &Secret, key: &EncryptionKey, ctx: &RequestContext<'_>) -> VersionWraps {
     let wrap = |entry: &VersionEntry| under(secret, &entry.version, key, ctx);
     VersionWraps { by: newest(key), versions: secret.versions.iter().filter_map(wrap).collect() }
 }
 
-/// The wraps of a replica that gets another key, for a caller who could read all that the replica has.
+/// Rewraps a replica's data keys under a different key. The caller must be allowed to decrypt all of the replica's
+/// values.
 ///
 /// # Errors
-/// AccessDenied, DecryptionFailure; the latter also when the primary cannot open what the replica shows.
+/// AccessDenied or DecryptionFailure. The latter includes the case where the primary's key cannot decrypt a labelled
+/// version of the replica.
 fn other_wraps(
     replica: &Secret,
     primary: &Secret,
@@ -333,7 +327,7 @@ fn other_wraps(
         let Some(value) = &version.value else { continue };
         let arn = state.sealed_under(replica, version);
         match has_lost_its_key {
-            // The replica has lost its key, so the values are those of the primary.
+            // The replica's key was deleted, so check access to the primary's key instead.
             true => may_decrypt(value.key, arn, &version.id, ctx)?,
             false => may_use_own_key(replica, arn, &version.id, ctx)?,
         }
@@ -341,7 +335,8 @@ fn other_wraps(
     let wraps = wraps(primary, key, ctx);
     let opened_by =
         |version: &VersionId| state.used_wrap(replica, &replica.version(version)?.version).map(|wrap| wrap.by.key);
-    // A version that no key opens any more is no loss. A version without a label gets its wrap when it can be opened.
+    // Nothing is lost if a version's key no longer exists. An unlabelled version is rewrapped later, once it can be
+    // decrypted.
     let is_lost = |wrap: &VersionWrap| {
         let can_be_opened = || opened_by(&wrap.version).is_some_and(|key| state.encryption_key(&key).is_some());
         wrap.wrapped_key.is_none() && replica.is_labelled(&wrap.version) && can_be_opened()
@@ -349,10 +344,10 @@ fn other_wraps(
     if wraps.versions.iter().any(is_lost) { Err(cannot_decrypt()) } else { Ok(wraps) }
 }
 
-/// The command that puts a replica under another key, or the one that first makes that key.
+/// Plans a change of a replica's key, creating the new key first if necessary.
 ///
 /// # Errors
-/// Those of a key that cannot be used; AccessDenied when the caller may not use the old one and the new one.
+/// Fails if the key is unusable, or with AccessDenied unless the caller may use both the old key and the new one.
 pub(super) fn under_other_key<T>(replica: &Secret, given: &str, ctx: &RequestContext<'_>) -> Result<Plan<T>, ApiError> {
     let there = &replica.namespace;
     let key = match KeyOfSecret::asked(Some(given), there, ctx)?.or_made(there, ctx) {
@@ -374,7 +369,7 @@ pub(super) fn under_other_key<T>(replica: &Secret, given: &str, ctx: &RequestCon
     Ok(Plan::Propose(Command::ReplicateSecretToRegions(state::ReplicateSecretToRegions { target, add })))
 }
 
-/// The wraps that a replica lacks, as far as they can be made now; `None` if none can.
+/// Rewraps as many of a replica's missing data keys as is currently possible. Returns `None` if none can be rewrapped.
 pub(crate) fn missing_wraps(replica: &Secret, state: &State, vault: &Vault) -> Option<WrapForReplica> {
     if !state.lacks_wraps(replica) {
         return None;

@@ -1,6 +1,6 @@
-//! The operations on policies of secrets.
+//! Resource policy operations for secrets.
 //!
-//! A policy is kept and given back as its text. It is parsed here, to refuse a policy that could not be enforced.
+//! A policy is stored and returned as text. It is parsed here to reject policies that could not be enforced.
 
 use state::{Applied, Command};
 use types::{ApiError, ErrorCode};
@@ -28,7 +28,7 @@ const PUBLIC_ACCESS: PolicyFinding = PolicyFinding { check_name: "BlockPublicPol
 const LOCK_OUT: PolicyFinding = PolicyFinding { check_name: "LOCK_OUT", error_message: LOCKS_OUT };
 
 use_case! {
-    /// Gives a secret a policy, in the place of the one that it has.
+    /// Attaches a resource policy to a secret, replacing any existing one.
     PutResourcePolicy(PutResourcePolicyInput => PutResourcePolicyRequest) -> ResourcePolicyOutput
         = validate::put_resource_policy;
 }
@@ -61,9 +61,9 @@ impl Write for PutResourcePolicy {
 }
 
 use_case! {
-    /// Shows the policy of a secret.
+    /// Returns a secret's resource policy.
     ///
-    /// The read is never relaxed: it shows the current permissions.
+    /// This read is never relaxed, because it must reflect the current permissions.
     GetResourcePolicy(GetResourcePolicyInput => GetResourcePolicyRequest) -> GetResourcePolicyOutput
         = validate::get_resource_policy;
 }
@@ -83,7 +83,7 @@ impl Read for GetResourcePolicy {
 }
 
 use_case! {
-    /// Takes the policy of a secret away. A secret without one stays as it is.
+    /// Deletes a secret's resource policy. Does nothing if there is none.
     DeleteResourcePolicy(DeleteResourcePolicyInput => DeleteResourcePolicyRequest) -> ResourcePolicyOutput
         = validate::delete_resource_policy;
 }
@@ -101,14 +101,14 @@ impl Write for DeleteResourcePolicy {
 }
 
 use_case! {
-    /// Says of a policy what PutResourcePolicy would refuse, and changes nothing.
+    /// Reports why PutResourcePolicy would reject a policy, without changing anything.
     ValidateResourcePolicy(ValidateResourcePolicyInput => ValidateResourcePolicyRequest) -> ValidateResourcePolicyOutput
         = validate::validate_resource_policy;
 }
 
 impl Read for ValidateResourcePolicy {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
-        // AWS asks for both permissions.
+        // AWS requires both permissions.
         authorize(ctx, Action::PutResourcePolicy, &*request, &mut None)?;
         let policy = &request.policy.as_ref().map_err(ApiError::clone)?.policy;
         let findings = [
@@ -129,7 +129,7 @@ impl Read for ListResourcePolicies {
     async fn act(request: Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Self::Output, ApiError> {
         let secret = ctx.live_secret(&request.secret)?;
         if request.goes_on {
-            // No listing is longer than a page, so no token was ever given.
+            // The result always fits on one page, so no token was ever issued.
             return Err(ApiError::new(ErrorCode::InvalidNextToken, NO_SUCH_PAGE));
         }
         let policy = ctx.state().resource_policy(secret);

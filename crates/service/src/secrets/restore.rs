@@ -1,4 +1,4 @@
-//! RestoreSecret.
+//! The RestoreSecret operation.
 
 use state::{Applied, Command};
 use types::{ApiError, Namespace};
@@ -12,7 +12,6 @@ use crate::pipeline::resource_id::{SecretTarget, take_secret_id, target};
 use crate::pipeline::validate::Constraints;
 use crate::pipeline::{Plan, RequestContext, Write};
 
-/// RestoreSecret, parsed.
 #[derive(Debug)]
 pub(crate) struct RestoreSecretRequest {
     secret: SecretTarget,
@@ -23,7 +22,7 @@ on_their_secret! {
 }
 
 use_case! {
-    /// Ends a deletion window. A secret without one stays as it is.
+    /// Cancels a scheduled deletion. Does nothing if none is scheduled.
     RestoreSecret(RestoreSecretInput => RestoreSecretRequest) -> SecretOutput = parse_restore_secret;
 }
 
@@ -43,7 +42,7 @@ impl Write for RestoreSecret {
     }
 
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
-        // The view has the secret as it was before.
+        // The request context still holds the state from before the write.
         if let Some(secret) = ctx.secret(&request.secret).ok().filter(|secret| secret.is_scheduled_for_deletion()) {
             ctx.recording.versions(DeletionEvent::Cancel, secret);
         }

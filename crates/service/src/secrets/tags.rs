@@ -1,4 +1,4 @@
-//! TagResource and UntagResource.
+//! The TagResource and UntagResource operations.
 
 use state::{Applied, Command};
 use types::ApiError;
@@ -10,14 +10,13 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::{Plan, RequestContext, UseCase, Write};
 
 use_case! {
-    /// Sets tags of a secret.
     TagResource(TagResourceInput => TagResourceRequest) -> () = validate::tag_resource;
 }
 
 impl Write for TagResource {
     fn plan(request: &Authorized<'_, Self::Request>, ctx: &RequestContext<'_>) -> Result<Plan<Self::Output>, ApiError> {
         let secret = ctx.live_primary(&request.secret)?;
-        // `apply` decides whether there is room for more tags.
+        // `apply` enforces the limit on the number of tags.
         let tagged = secret.tagged(request.tags.clone(), usize::MAX)?;
         must_keep_access(ctx, Self::ACTION, &**request, &tagged.into())?;
         let target = secret.arn.clone();
@@ -30,7 +29,6 @@ impl Write for TagResource {
 }
 
 use_case! {
-    /// Removes tags of a secret.
     UntagResource(UntagResourceInput => UntagResourceRequest) -> () = validate::untag_resource;
 }
 

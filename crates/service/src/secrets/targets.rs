@@ -1,5 +1,6 @@
-//! The objects and the condition keys of requests for secrets: the table "Actions, resources, and condition keys for
-//! AWS Secrets Manager" of the service authorization reference.
+//! Resources and condition keys of Secrets Manager requests.
+//!
+//! Source: "Actions, resources, and condition keys for AWS Secrets Manager" in the service authorization reference.
 
 use std::borrow::Cow;
 
@@ -22,7 +23,7 @@ use crate::pipeline::resource_id::{KeyTarget, SecretTarget};
 
 const VERSION_STAGE: &str = "secretsmanager:VersionStage";
 
-/// Requests on the secret in their member `secret`, each with its condition keys if it has some.
+/// Implements `Target` for requests that act on the secret in their `secret` field, with optional condition keys.
 macro_rules! on_their_secret {
     ($($request:ty $(: |$given:ident, $keys:ident, $ctx:ident| $conditions:expr)?;)+) => {
         $(impl $crate::pipeline::authorize::Target for $request {
@@ -65,8 +66,8 @@ on_their_secret! {
 
     GetSecretValueRequest: |request, keys, _ctx| {
         keys.set_some("secretsmanager:VersionId", request.version_id.as_ref().map(|id| id.as_str()));
-        // AWS's default counts like a given value: a policy of "only AWSCURRENT" must hold for requests that name no
-        // label.
+        // The default stage counts as if it were specified, so that an "AWSCURRENT only" policy also matches requests
+        // that name no label.
         let stage = request.version_stage.as_ref();
         let stage = stage.or(request.version_id.is_none().then_some(&StagingLabel::Current));
         keys.set_some(VERSION_STAGE, stage.map(StagingLabel::as_str));
@@ -104,7 +105,7 @@ impl Target for CreateSecretRequest {
         Some(self.name.as_str())
     }
 
-    /// The secret that there will be.
+    /// Returns the secret that will be created.
     fn object<'v>(&'v self, _: &'v RequestContext<'_>) -> Object<'v> {
         Object::Secret(SecretObject { arn: Cow::Borrowed(self.arn.as_str()), secret: None, policy: None })
     }
@@ -114,7 +115,7 @@ impl Target for CreateSecretRequest {
         keys.set_some("secretsmanager:Description", self.description.as_deref());
         key(self.kms_key_id.as_deref(), keys, ctx);
         keys.request_tags(&self.tags);
-        // A caller that may do everything to secrets with some tag may also make them.
+        // A caller with full access to secrets with a given tag may also create them.
         keys.tags("secretsmanager:ResourceTag/", &self.tags);
         keys.tags("aws:ResourceTag/", &self.tags);
         replicas(&self.replicas, keys);
@@ -155,9 +156,9 @@ impl Target for ValidateResourcePolicyRequest {
 
 /// The current value of a secret, read for BatchGetSecretValue.
 pub(crate) enum CurrentValue<'r> {
-    /// Of a secret that the request names.
+    /// A secret that the request names.
     Named(&'r SecretTarget),
-    /// Of one that its filters found.
+    /// A secret that the request's filters selected.
     Found(&'r SecretArn),
 }
 
@@ -182,7 +183,7 @@ impl Target for CurrentValue<'_> {
     fn owner(&self) -> Option<AccountId> {
         match self {
             Self::Named(target) => target.owner(),
-            // Filters look at home only.
+            // Filters search only the caller's own account.
             Self::Found(_) => None,
         }
     }

@@ -1,4 +1,4 @@
-//! UpdateSecret.
+//! The UpdateSecret operation.
 
 use std::sync::Arc;
 
@@ -17,9 +17,9 @@ use crate::pipeline::vault::{VersionOf, cannot_decrypt};
 use crate::pipeline::{Plan, RequestContext, Write, not_on_a_replica};
 
 use_case! {
-    /// Changes metadata, makes a version, or both in one command.
+    /// Updates metadata, creates a version, or does both in one command.
     ///
-    /// Whether the token was used before, and with the same value, is for `apply` to say.
+    /// `apply` decides whether the client request token was already used, and whether with the same value.
     UpdateSecret(UpdateSecretInput => UpdateSecretRequest) -> UpdateSecretOutput = validate::update_secret;
 }
 
@@ -28,7 +28,7 @@ impl Write for UpdateSecret {
         let secret = ctx.live_secret(&request.secret)?;
         let asked = request.kms_key_id.as_deref();
         if ctx.state().is_replica(secret) {
-            // Nothing else of a replica is its own.
+            // Only the key can be changed on a replica.
             return match (asked, &request.description, &request.value) {
                 (Some(key), None, Ok(None)) if request.expected_current.is_none() => under_other_key(secret, key, ctx),
                 _ => Err(not_on_a_replica()),
@@ -38,7 +38,7 @@ impl Write for UpdateSecret {
         let key = match (asked, value) {
             (Some(_), _) => Some(KeyOfSecret::asked(asked, &secret.namespace, ctx)?),
             (None, Some(_)) => Some(KeyOfSecret::of(secret, ctx)?),
-            // A change that has nothing to do with keys goes on without them.
+            // A change that involves no key does not need a usable one.
             (None, None) => None,
         };
         let key = match key.map(|key| key.or_made(&secret.namespace, ctx)).transpose() {
@@ -56,7 +56,7 @@ impl Write for UpdateSecret {
         let rewrap = key.filter(|_| asked.is_some()).map(|key| rewrap(secret, key, ctx));
         let is_other_key = || key.map(|key| key.id) != key_of(secret, ctx.state()).map(|key| key.id);
         if rewrap.is_some() && value.is_none() && is_other_key() && has_unusable_keys(secret, ctx) {
-            // The secret would show a key that its values are not under.
+            // Otherwise the secret would report a key that its values are not encrypted with.
             return Err(cannot_decrypt());
         }
         let namespace = secret.namespace_of_token(&request.token);
@@ -66,7 +66,7 @@ impl Write for UpdateSecret {
             token: request.token.clone(),
             description: request.description.clone(),
             kms_key_id: key.filter(|_| asked.is_some()).map(|key| {
-                // Empty is the default key, which is not echoed, however it was named.
+                // An empty ID means the default key, which responses omit regardless of how the request named it.
                 kms_key_id(key, asked, &secret.namespace).unwrap_or_else(|| "".into())
             }),
             key_alias: given_alias(asked, &secret.namespace),
@@ -82,7 +82,7 @@ impl Write for UpdateSecret {
     fn output(applied: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
         let (arn, name, version_id) = match applied {
             Applied::Written { arn, name, version, .. } => (arn, name, version),
-            // A replica has another key. What was changed is its primary.
+            // A replica's key was changed. The command was applied to the primary, so look up the replica's own ARN.
             Applied::Replicated { name, .. } => (ctx.secret(&request.secret).ok()?.arn.clone(), name, None),
             _ => return None,
         };
@@ -94,15 +94,15 @@ impl Write for UpdateSecret {
     }
 }
 
-/// Returns whether a labelled version is under a key that exists and cannot be used now.
+/// Returns whether any labelled version is encrypted with a key that exists but is not enabled.
 fn has_unusable_keys(secret: &Secret, ctx: &RequestContext<'_>) -> bool {
     let labelled = secret.versions.iter().map(|entry| &entry.version).filter(|version| secret.is_labelled(&version.id));
     let mut keys = labelled.filter_map(|version| ctx.state().encryption_key(&version.value.as_ref()?.key));
     keys.any(|key| !key.is_enabled())
 }
 
-/// The labelled versions of a secret under another key. Those that cannot be opened stay where they are, and so do
-/// those whose key the caller may not use, as on AWS.
+/// Rewraps the data keys of a secret's labelled versions under another key. As on AWS, a version keeps its old key if
+/// it cannot be decrypted or the caller may not use that key.
 fn rewrap(secret: &Secret, to: &EncryptionKey, ctx: &RequestContext<'_>) -> VersionWraps {
     let by = newest(to);
     let labelled = secret.versions.iter().map(|entry| &entry.version).filter(|version| secret.is_labelled(&version.id));

@@ -1,4 +1,4 @@
-//! UpdateSecretVersionStage.
+//! The UpdateSecretVersionStage operation.
 
 use state::{Applied, Command};
 use types::ApiError;
@@ -12,7 +12,7 @@ use crate::pipeline::{Plan, RequestContext, Write};
 use_case! {
     /// Moves a staging label.
     ///
-    /// Where the label is, and so whether it may move, is for `apply` to say.
+    /// `apply` checks which version holds the label, and so whether it may move.
     UpdateSecretVersionStage(UpdateSecretVersionStageInput => UpdateSecretVersionStageRequest) -> SecretOutput
         = validate::update_secret_version_stage;
 }

@@ -1,4 +1,4 @@
-//! ListSecretVersionIds.
+//! The ListSecretVersionIds operation.
 
 use state::{Secret, VersionEntry};
 use types::ApiError;
@@ -12,7 +12,7 @@ use crate::pipeline::macros::use_case;
 use crate::pipeline::{Read, RequestContext};
 
 use_case! {
-    /// Lists the versions of a secret that have a value, also while it is scheduled for deletion.
+    /// Lists a secret's versions that have a value, even if the secret is scheduled for deletion.
     ListSecretVersionIds(ListSecretVersionIdsInput => ListSecretVersionIdsRequest) -> ListSecretVersionIdsOutput
         = validate::list_secret_version_ids;
 }

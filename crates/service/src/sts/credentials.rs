@@ -1,4 +1,4 @@
-//! New credentials.
+//! Issues temporary credentials.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use crate::pipeline::authenticate::session::access_key_id::draw_id;
 use crate::pipeline::authenticate::session::{Claims, Federation, Holder, certificate_of, seal};
 use crate::pipeline::caller::Credential;
 
-/// A session that is to begin.
+/// The parameters of a session to issue.
 pub(crate) struct SessionAsked {
     pub(crate) account: AccountId,
     pub(crate) holder: Holder,
     pub(crate) seconds: u32,
-    /// Time of the last code of an MFA device.
+    /// When the caller last presented an MFA code.
     pub(crate) mfa: Option<Timestamp>,
     pub(crate) source_identity: Option<Arc<str>>,
     pub(crate) tags: Vec<Tag>,
@@ -27,26 +27,25 @@ pub(crate) struct SessionAsked {
     pub(crate) federation: Option<Federation>,
 }
 
-/// The circumstances in which a session begins.
+/// The context in which a session is issued.
 pub(crate) struct Beginning<'a> {
     pub(crate) barrier: &'a Barrier,
-    /// The credential of the caller.
+    /// The caller's credential.
     pub(crate) credential: &'a Credential,
-    /// The log index of the state that this was decided on.
+    /// The log index of the state against which the request was authorized.
     pub(crate) index: u64,
-    /// The life of the cluster that the state is of.
+    /// The cluster epoch of that state.
     pub(crate) lineage: Option<Lineage>,
     pub(crate) now: Timestamp,
 }
 
-/// A session that has begun.
 pub(crate) struct Begun {
     pub(crate) credentials: Credentials,
-    /// The part of the room for policies and tags that is taken, in percent; absent if there are none.
+    /// The percentage of the packed size limit in use, or `None` if the session has no policies or tags.
     pub(crate) packed_percent: Option<u32>,
 }
 
-/// Begins a session.
+/// Issues a session.
 ///
 /// # Errors
 /// PackedPolicyTooLarge.
@@ -82,7 +81,7 @@ pub(crate) fn begin(beginning: &Beginning<'_>, asked: SessionAsked) -> Result<Be
         access_key_id: claims.access_key,
         secret_access_key: claims.secret,
         session_token: Plaintext::new(token.into_bytes()),
-        // AWS tells whole seconds, and some clients read nothing else.
+        // AWS returns whole seconds, and some clients cannot parse anything else.
         expiration: Timestamp::from_millis(ends.as_millis() / 1_000 * 1_000),
     };
     Ok(Begun { credentials, packed_percent: is_packed.then(|| u32::try_from(percent).unwrap_or(u32::MAX)) })

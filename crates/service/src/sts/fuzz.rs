@@ -1,4 +1,5 @@
-//! Properties that hold for every input: targets of `tests/fuzz`, whose corpora are tested in every run of the tests.
+//! Fuzz targets for session and web identity tokens. `tests/fuzz` drives them, and every test run replays their
+//! corpora.
 
 use std::sync::LazyLock;
 
@@ -11,22 +12,22 @@ use super::web_identity::Keys;
 use super::web_identity::jwt::Token;
 use crate::pipeline::authenticate::session::{PREFIX, Session};
 
-/// The keys of the provider that has signed the tokens of the corpus. Their secret halves are gone.
+/// The public keys of the provider that signed the corpus tokens. The private keys were discarded.
 const KEYS: &[u8] = include_bytes!("../../../../tests/fuzz/corpus/web_identity/keys.json");
-/// The moment that those tokens are made for.
+/// The time at which the corpus tokens are valid.
 const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 
-/// Reads and verifies a token of an identity provider, and reads it as a provider's keys.
+/// Parses and verifies the input as a web identity token, and also parses it as a JWKS.
 ///
 /// # Panics
-/// When something does not hold that must.
+/// If an invariant is violated.
 pub fn web_identity(text: &[u8]) {
     static SIGNERS: LazyLock<Keys> = LazyLock::new(|| Keys::parse(KEYS).expect("the keys of the corpus"));
     let keys = Keys::parse(text);
     for keys in [Some(&*SIGNERS), keys.as_ref().ok()].into_iter().flatten() {
         let verified = Token::parse(text).and_then(|token| token.verify(keys, &["sts.amazonaws.com".into()], NOW));
         match verified {
-            // Without the secret key, only a token of the provider itself can pass.
+            // Without the private key, only a token that the provider really signed can pass.
             Ok(vouched) => {
                 assert_eq!(vouched.subject, "system:serviceaccount:app:web");
                 assert_eq!(vouched.audience, "sts.amazonaws.com");
@@ -36,10 +37,10 @@ pub fn web_identity(text: &[u8]) {
     }
 }
 
-/// Opens the token of a session: as it would come from outside, and as the barrier would vouch for it.
+/// Decodes the input twice: as an untrusted session token, and as claims that the encryption barrier has authenticated.
 ///
 /// # Panics
-/// When something does not hold that must.
+/// If an invariant is violated.
 pub fn session(bytes: &[u8]) {
     static BARRIER: LazyLock<Barrier> = LazyLock::new(|| Barrier::ephemeral(ClusterId([1; 16])));
     if let Ok(token) = str::from_utf8(bytes) {
@@ -55,7 +56,7 @@ pub fn session(bytes: &[u8]) {
 mod tests {
     use std::path::Path;
 
-    /// Checks each file, and answers how many there are.
+    /// Runs `check` on each corpus file and returns the number of files.
     fn for_each_of(corpus: &str, check: impl Fn(&[u8])) -> usize {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fuzz/corpus").join(corpus);
         std::fs::read_dir(folder).unwrap().map(|file| check(&std::fs::read(file.unwrap().path()).unwrap())).count()

@@ -1,85 +1,69 @@
-//! Requests and answers of STS, in the words of AWS and in no protocol.
+//! Protocol-independent request and response types of the STS API, using AWS's names.
 
 pub use api::sessions::*;
 use api::{Value, answers};
 use types::{AccessKeyId, AccountId, Plaintext, Timestamp};
 
-/// GetCallerIdentity's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetCallerIdentityOutput {
-    /// The id of a user, that of a role with the name of its session, or the account's number for root.
+    /// A user's ID, a role's ID followed by the session name, or the account ID for root.
     pub user_id: String,
-    /// The account.
     pub account: AccountId,
-    /// The ARN that policies and records name.
+    /// The ARN that appears in policies and audit records.
     pub arn: String,
 }
 
-/// GetAccessKeyInfo's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetAccessKeyInfoOutput {
-    /// Account that the key belongs to.
     pub account: AccountId,
 }
 
-/// The credentials of a session.
+/// Temporary session credentials.
 #[derive(Debug)]
 pub struct Credentials {
-    /// The public half.
     pub access_key_id: AccessKeyId,
-    /// The secret half.
     pub secret_access_key: Plaintext,
-    /// Token that comes along with each request.
+    /// Must accompany every request.
     pub session_token: Plaintext,
-    /// The end.
     pub expiration: Timestamp,
 }
 
-/// GetSessionToken's answer.
 #[derive(Debug)]
 pub struct GetSessionTokenOutput {
-    /// The credentials.
     pub credentials: Credentials,
 }
 
-/// A role in use, as STS describes it.
+/// An assumed-role session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AssumedRoleUser {
-    /// The role's id and the session's name.
+    /// The role ID and the session name.
     pub assumed_role_id: String,
     /// The session's ARN.
     pub arn: String,
 }
 
-/// AssumeRole's answer.
 #[derive(Debug)]
 pub struct AssumeRoleOutput {
-    /// The credentials.
     pub credentials: Credentials,
-    /// Role session that the credentials are for.
     pub assumed_role_user: AssumedRoleUser,
-    /// Share of the room for policies and tags that is taken, in percent; absent where there are none.
+    /// Percentage of the size limit that session policies and tags use. `None` if there are none.
     pub packed_policy_size: Option<u32>,
-    /// Person or program behind the session.
+    /// The person or application behind the session.
     pub source_identity: Option<String>,
 }
 
-/// AssumeRoleWithWebIdentity's answer.
 #[derive(Debug)]
 pub struct AssumeRoleWithWebIdentityOutput {
-    /// The credentials.
     pub credentials: Credentials,
-    /// Subject that the provider vouches for.
+    /// The subject asserted by the identity provider.
     pub subject_from_web_identity_token: String,
-    /// Role session that the credentials are for.
     pub assumed_role_user: AssumedRoleUser,
-    /// As in [`AssumeRoleOutput`].
+    /// See [`AssumeRoleOutput`].
     pub packed_policy_size: Option<u32>,
     /// The provider's ARN.
     pub provider: String,
-    /// Audience of the token.
     pub audience: String,
-    /// The source identity that the token sets.
+    /// The source identity from the token.
     pub source_identity: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Codes of MFA devices: RFC 6238 with SHA-1, six digits and steps of half a minute, as all apps have it.
+//! MFA codes: TOTP (RFC 6238) with SHA-1, six digits and 30-second steps, as supported by all authenticator apps.
 
 use key_service::{Barrier, SealedKind};
 use state::{ChangeIdentity, Command, IdentityChange, IdentityRefusal, MfaChange, MfaDevice};
@@ -9,13 +9,13 @@ use zeroize::Zeroizing;
 use super::validate::MfaCode;
 use crate::pipeline::{Plan, RequestContext};
 
-/// Bytes of a new seed, which are 64 characters in base 32.
+/// The length of a new seed, which is 64 characters in Base32.
 const SEED_BYTES: usize = 40;
 const DIGITS: usize = 6;
 const STEP_SECS: u64 = 30;
-/// Steps that a code may be away from the last known time of its device.
+/// Allowed skew in time steps, relative to the device's known clock drift.
 const SKEW: i64 = 1;
-/// Greatest error of a clock, in steps, that two codes can reveal.
+/// The largest clock drift, in time steps, that two consecutive codes can resynchronize.
 const SOUGHT: i64 = 20;
 
 const WRONG_CODE: &str = "MultiFactorAuthentication failed with invalid MFA one time pass code. ";
@@ -24,15 +24,14 @@ const WRONG_DEVICE: &str = "MultiFactorAuthentication failed, unable to validate
 const RESTS: &str = "MultiFactorAuthentication failed: the device has shown too many wrong codes and takes none for a \
                      while.";
 
-/// Draws a seed.
 pub(crate) fn draw_seed() -> Plaintext {
     Plaintext::copy_from(&*Zeroizing::new(key_service::random::<SEED_BYTES>()))
 }
 
-/// The seed as people type it: RFC 4648, base 32 without padding.
+/// Encodes a seed for manual entry, as unpadded Base32 (RFC 4648).
 pub(crate) fn base32(seed: &Plaintext) -> Plaintext {
     const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-    // Exactly as long as the text, so that nothing is copied on the way.
+    // Allocate the exact size, so that no reallocation leaves a copy of the seed behind.
     let mut text = Vec::with_capacity((seed.len() * 8).div_ceil(5));
     let (mut bits, mut held) = (0_u32, 0_u32);
     for byte in seed.expose_secret() {
@@ -49,19 +48,16 @@ pub(crate) fn base32(seed: &Plaintext) -> Plaintext {
     Plaintext::new(text)
 }
 
-/// Seals a seed for the state.
+/// Encrypts a seed for storage in the state.
 pub(crate) fn seal_seed(barrier: &Barrier, serial: &str, seed: &Plaintext) -> std::sync::Arc<[u8]> {
     barrier.seal(SealedKind::MfaSeed, serial.as_bytes(), seed.expose_secret()).into()
 }
 
-/// The codes of a device.
+/// Generates and verifies a device's codes.
 pub(crate) struct Codes(TOTP);
 
 impl Codes {
-    /// Opens the seed of a device.
-    ///
-    /// # Errors
-    /// InternalService.
+    /// Decrypts a device's seed. Fails with InternalService if that is impossible.
     pub(crate) fn of(device: &MfaDevice, barrier: &Barrier) -> Result<Self, ApiError> {
         let seed = barrier.open(SealedKind::MfaSeed, device.serial.as_bytes(), &device.seed).map_err(|error| {
             tracing::error!(%error, device = device.uid, "the seed of an MFA device cannot be opened");
@@ -79,23 +75,23 @@ impl Codes {
         self.0.generate(step.saturating_mul(STEP_SECS)).parse().ok()
     }
 
-    /// The step of a code that a device may show now.
+    /// Returns the time step of `code`, if the code is currently valid.
     fn step_of(&self, code: u32, drift: i64, now: Timestamp) -> Option<u64> {
         let present = step_at(now).saturating_add_signed(drift);
-        // Every step is compared, so that the time of the answer does not tell which one was right.
+        // Compare every step, so that response timing does not reveal which one matched.
         let steps = (-SKEW..=SKEW).map(|away| present.saturating_add_signed(away));
         steps.filter(|step| self.at(*step) == Some(code)).fold(None, |_, step| Some(step))
     }
 
-    /// The lead of a device's clock, in steps, by two codes that it showed one after the other. The second number is
-    /// the step of the second code.
+    /// Finds how far a device's clock is ahead from two consecutive codes. Returns the drift in time steps and the step
+    /// of the second code.
     pub(crate) fn follow(&self, first: u32, second: u32, now: Timestamp) -> Option<(i64, u64)> {
         let nearest_first = (0..=SOUGHT).flat_map(|away| [away, -away]);
         let found = nearest_first.map(|away| (away, step_at(now).saturating_add_signed(away))).find(|(_, step)| {
             let before = step.checked_sub(1);
             before.and_then(|before| self.at(before)) == Some(first) && self.at(*step) == Some(second)
         });
-        // A code that was typed a little late says nothing about the clock.
+        // A code that was entered slightly late does not indicate drift.
         found.map(|(away, step)| (if away.abs() <= SKEW { 0 } else { away }, step))
     }
 }
@@ -104,10 +100,10 @@ fn step_at(now: Timestamp) -> u64 {
     now.as_millis() / 1_000 / STEP_SECS
 }
 
-/// Uses a code of the caller's up, for a session with a role or for one of its own.
+/// Consumes the caller's MFA code, for a role session or for a session of its own.
 ///
 /// # Errors
-/// AccessDenied for a device that is not the caller's.
+/// AccessDenied if the device does not belong to the caller.
 pub(crate) fn use_up<T>(
     ctx: &RequestContext<'_>,
     given: &MfaCode,
@@ -128,7 +124,7 @@ pub(crate) fn use_up<T>(
     })
 }
 
-/// The refusal of a code.
+/// Converts the rejection of a code into an API error.
 pub(crate) fn refused(refusal: IdentityRefusal) -> ApiError {
     match refusal {
         IdentityRefusal::MfaCodeUsed => denied(WRONG_CODE),
@@ -151,7 +147,7 @@ mod tests {
         Timestamp::from_millis(seconds * 1_000)
     }
 
-    /// RFC 6238, appendix B, the last six digits.
+    /// Test vectors from RFC 6238, appendix B, truncated to the last six digits.
     #[test]
     fn codes_are_those_of_the_rfc() {
         let codes = Codes::new(SEED).unwrap();
@@ -187,7 +183,7 @@ mod tests {
         assert_eq!(codes.follow(shown(present + 40), shown(present + 41), at(now)), None);
     }
 
-    /// RFC 4648, section 10, without the padding.
+    /// Test vectors from RFC 4648, section 10, without padding.
     #[test]
     fn seeds_are_written_in_base_32() {
         for (bytes, text) in [

@@ -1,4 +1,4 @@
-//! The operations of STS.
+//! STS operations.
 
 use std::sync::Arc;
 
@@ -31,13 +31,14 @@ const OTHER_SOURCE: &str = "The source identity of a session cannot be changed b
 const TAG_IS_FIXED: &str = "One of the specified transitive tag keys can't be set because it conflicts with a transitive tag key from the calling session.";
 
 use_case! {
-    /// Names the caller, whatever policies say.
+    /// Returns the caller's identity, regardless of policies.
     GetCallerIdentity(GetCallerIdentityInput => CallerIdentityRequest) -> GetCallerIdentityOutput = get_caller_identity;
-    /// Tells whose an access key is.
+    /// Returns the account that owns an access key.
     GetAccessKeyInfo(GetAccessKeyInfoInput => AccessKeyInfoRequest) -> GetAccessKeyInfoOutput = get_access_key_info;
-    /// Begins a session of the caller itself, mostly to show an MFA code once and not with each request.
+    /// Issues a session for the caller itself, typically so that an MFA code is needed once rather than on every
+    /// request.
     GetSessionToken(GetSessionTokenInput => SessionTokenRequest) -> GetSessionTokenOutput = get_session_token;
-    /// Begins a session of a role.
+    /// Issues a role session.
     AssumeRole(AssumeRoleInput => AssumeRoleRequest) -> AssumeRoleOutput = assume_role;
 }
 
@@ -130,7 +131,7 @@ impl Write for AssumeRole {
             also_allowed(ctx, Action::SetSourceIdentity, &**request)?;
         }
         let role = role(ctx, &request.role_arn)?;
-        // A caller that has used up a code gets no error afterwards.
+        // Build the response first, so that the request cannot fail after the MFA code has been consumed.
         let output = assumed(request, role, ctx)?;
         match &request.code {
             Some(code) => mfa::use_up(ctx, code, Some(role.id)),
@@ -147,13 +148,13 @@ impl Write for AssumeRole {
     }
 }
 
-/// The role of that ARN. A missing role is answered like one without a trust policy, so no caller learns that it is
-/// missing.
+/// Looks up a role by ARN. A nonexistent role gives the same error as one that does not trust the caller, so callers
+/// cannot probe for roles.
 fn role<'v>(ctx: &'v RequestContext<'_>, arn: &str) -> Result<&'v Arc<Role>, ApiError> {
     ctx.state().role_of_arn(arn).ok_or_else(|| not_authorized(ctx, Action::AssumeRole, arn))
 }
 
-/// The source identity of the session. Once it is set it cannot change.
+/// Returns the new session's source identity, which cannot change once set.
 fn source_identity(request: &AssumeRoleRequest, ctx: &RequestContext<'_>) -> Result<Option<Arc<str>>, ApiError> {
     let known = ctx.session.as_ref().and_then(|session| session.source_identity.as_ref());
     match (&request.source_identity, known) {
@@ -194,10 +195,10 @@ fn assumed(request: &AssumeRoleRequest, role: &Role, ctx: &RequestContext<'_>) -
     })
 }
 
-/// Length of a session of the role.
+/// Returns the duration of a role session in seconds.
 ///
 /// # Errors
-/// Validation, when that is longer than the role allows.
+/// Validation if it exceeds the role's maximum.
 pub(super) fn seconds(limits: &SessionLimits, role: &Role) -> Result<u32, ApiError> {
     let seconds = limits.seconds.unwrap_or(limits::DEFAULT_ROLE_SESSION_SECS);
     if seconds > role.max_session_secs {
@@ -206,10 +207,10 @@ pub(super) fn seconds(limits: &SessionLimits, role: &Role) -> Result<u32, ApiErr
     Ok(seconds)
 }
 
-/// The managed policies that are to limit a session of the role, which are of its account.
+/// Resolves the managed session policies, which must be built in or belong to the role's account.
 ///
 /// # Errors
-/// MalformedPolicyDocument for one that is not there.
+/// MalformedPolicyDocument if one does not exist.
 pub(super) fn policies(limits: &SessionLimits, role: &Role, state: &state::State) -> Result<Vec<PolicyRef>, ApiError> {
     let known = |arn: &String| {
         let policy = state.policy_ref(arn).filter(|policy| match policy {
@@ -227,7 +228,7 @@ pub(super) fn assumed_role_user(role: &Role, session: &SessionName) -> AssumedRo
     AssumedRoleUser { assumed_role_id: format!("{}:{session}", role.id), arn: role.session(session.clone()).arn() }
 }
 
-/// The tags of the session, with those that the caller's own one hands on.
+/// Returns the new session's tags and transitive keys, including those inherited from the caller's session.
 fn tags(request: &AssumeRoleRequest, ctx: &RequestContext<'_>) -> Result<(Vec<Tag>, Vec<Arc<str>>), ApiError> {
     let (mut tags, mut transitive) = (request.tags.clone(), request.transitive.clone());
     for key in ctx.session.iter().flat_map(|session| &session.transitive) {

@@ -26,7 +26,7 @@ impl Target for AssumeRoleRequest {
         keys.request_tags(&self.tags);
         keys.set_many("sts:TransitiveTagKeys", self.transitive.iter().map(|key| &**key));
         if self.code.is_some() {
-            // The code is looked at once it is known that it would help.
+            // The code is verified later, once it is known that the request would be allowed with it.
             keys.flag("aws:MultiFactorAuthPresent", true);
             keys.set("aws:MultiFactorAuthAge", "0");
         }

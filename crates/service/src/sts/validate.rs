@@ -1,4 +1,4 @@
-//! Parsing of the operations of STS.
+//! Parsing of STS operations.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,9 +15,7 @@ use crate::iam::validate::{ARN_CHARS, DOCUMENT, is_arn, is_of_names, tags};
 use crate::pipeline::validate::{Constraints, Pattern};
 use crate::secrets::messages::TagInput;
 
-/// Characters of the serial number of an MFA device.
 pub(crate) const SERIAL_CHARS: std::ops::RangeInclusive<usize> = 9..=256;
-/// Digits that an MFA device shows.
 pub(super) const CODE_DIGITS: std::ops::RangeInclusive<usize> = 6..=6;
 const SESSION_NAME_CHARS: std::ops::RangeInclusive<usize> = 2..=64;
 const EXTERNAL_ID_CHARS: std::ops::RangeInclusive<usize> = 2..=1_224;
@@ -35,7 +33,7 @@ pub(crate) const SERIAL: Pattern = Pattern {
 pub(super) const CODE: Pattern =
     Pattern { shown: r"[\d]*", matches: |text| text.bytes().all(|byte| byte.is_ascii_digit()) };
 
-/// The code of an MFA device, and the device's serial number.
+/// An MFA code and the serial number of its device.
 pub(crate) struct MfaCode {
     pub(crate) serial: Arc<str>,
     pub(crate) code: u32,
@@ -47,49 +45,45 @@ impl fmt::Debug for MfaCode {
     }
 }
 
-/// GetCallerIdentity, parsed.
 #[derive(Debug)]
 pub(crate) struct CallerIdentityRequest;
 
-/// GetAccessKeyInfo, parsed.
 #[derive(Debug)]
 pub(crate) struct AccessKeyInfoRequest {
     pub(crate) id: AccessKeyId,
 }
 
-/// GetSessionToken, parsed.
 #[derive(Debug)]
 pub(crate) struct SessionTokenRequest {
     pub(crate) seconds: Option<u32>,
     pub(crate) code: Option<MfaCode>,
 }
 
-/// The limits of a role's session, in permissions and in time.
+/// Restrictions on the duration and permissions of a role session.
 #[derive(Debug)]
 pub(crate) struct SessionLimits {
     pub(crate) seconds: Option<u32>,
-    /// A policy of the grammar.
+    /// The inline session policy, with valid syntax.
     pub(crate) policy: Option<Arc<str>>,
-    /// Managed policies.
+    /// The managed session policies.
     pub(crate) policy_arns: Vec<String>,
 }
 
-/// AssumeRole, parsed.
 #[derive(Debug)]
 pub(crate) struct AssumeRoleRequest {
     pub(crate) role_arn: String,
     pub(crate) session: SessionName,
     pub(crate) limits: SessionLimits,
-    /// Each key once, ignoring case.
+    /// Keys are unique, ignoring case.
     pub(crate) tags: Vec<Tag>,
-    /// Each is that of a tag.
+    /// A subset of the keys in `tags`.
     pub(crate) transitive: Vec<Arc<str>>,
     pub(crate) external_id: Option<String>,
     pub(crate) code: Option<MfaCode>,
     pub(crate) source_identity: Option<Arc<str>>,
 }
 
-/// AssumeRoleWithWebIdentity, parsed but for the token.
+/// A parsed AssumeRoleWithWebIdentity request. The token itself is parsed later.
 #[derive(Debug)]
 pub(crate) struct WebIdentityRequest {
     pub(crate) role_arn: String,
@@ -153,12 +147,10 @@ impl SessionAttributes {
     }
 }
 
-/// Parses GetCallerIdentity.
 pub(crate) fn get_caller_identity(_: GetCallerIdentityInput, _: &Namespace) -> Result<CallerIdentityRequest, ApiError> {
     Ok(CallerIdentityRequest)
 }
 
-/// Parses GetAccessKeyInfo.
 pub(crate) fn get_access_key_info(
     input: GetAccessKeyInfoInput,
     _: &Namespace,
@@ -170,12 +162,11 @@ pub(crate) fn get_access_key_info(
     AccessKeyId::parse(&id).map(|id| AccessKeyInfoRequest { id }).ok_or_else(no_such_access_key)
 }
 
-/// The refusal of GetAccessKeyInfo for a key of another account.
+/// Builds the GetAccessKeyInfo error for a key that is not in the caller's account.
 pub(crate) fn no_such_access_key() -> ApiError {
     ApiError::new(ErrorCode::Validation, "The access key is none of the account.")
 }
 
-/// Parses GetSessionToken.
 pub(crate) fn get_session_token(input: GetSessionTokenInput, _: &Namespace) -> Result<SessionTokenRequest, ApiError> {
     let mut constraints = Constraints::default();
     let seconds = take_seconds(&mut constraints, input.duration_seconds, limits::USER_SESSION_SECS);
@@ -184,7 +175,6 @@ pub(crate) fn get_session_token(input: GetSessionTokenInput, _: &Namespace) -> R
     Ok(SessionTokenRequest { seconds, code: code? })
 }
 
-/// Parses AssumeRole.
 pub(crate) fn assume_role(input: AssumeRoleInput, _: &Namespace) -> Result<AssumeRoleRequest, ApiError> {
     let mut constraints = Constraints::default();
     let role_arn = constraints.required("roleArn", input.role_arn, ARN_CHARS);
@@ -218,7 +208,6 @@ pub(crate) fn assume_role(input: AssumeRoleInput, _: &Namespace) -> Result<Assum
     })
 }
 
-/// Parses AssumeRoleWithWebIdentity.
 pub(crate) fn assume_role_with_web_identity(
     input: AssumeRoleWithWebIdentityInput,
 ) -> Result<WebIdentityRequest, ApiError> {
@@ -249,7 +238,7 @@ pub(crate) fn assume_role_with_web_identity(
 }
 
 impl SessionLimits {
-    /// Refuses a policy that is not of the grammar.
+    /// Rejects a malformed session policy.
     fn checked(self) -> Result<Self, ApiError> {
         if let Some(Err(malformed)) = self.policy.as_deref().map(|text| Policy::parse(text, Kind::Identity)) {
             let text = format!("Syntax errors in policy: {}.", malformed.what);
@@ -326,7 +315,8 @@ pub(super) fn session_name(name: &str) -> Result<SessionName, ApiError> {
     SessionName::parse(name).map_err(|_| ApiError::validation("The specified value for roleSessionName is invalid."))
 }
 
-/// Takes a device and its code. A fault of the two together is reported once the constraints are finished.
+/// Extracts an MFA serial number and code. The caller must report the returned error only after the constraints have
+/// passed.
 fn take_code(
     constraints: &mut Constraints,
     serial: Option<String>,
@@ -340,7 +330,7 @@ fn take_code(
     match (serial, code) {
         (None, None) => Ok(None),
         (Some(serial), Some(code)) => Ok(Some(MfaCode { serial: serial.into(), code })),
-        // Said of both, since a code without its device is as good as none.
+        // Neither is usable without the other, so the error names both.
         _ => {
             let text = "MultiFactorAuthentication failed, must provide both MFA serial number and one time pass code.";
             Err(ApiError::new(ErrorCode::AccessDenied, text))
@@ -348,7 +338,7 @@ fn take_code(
     }
 }
 
-/// Takes what an MFA device shows. No error repeats it.
+/// Extracts an MFA code. Errors never quote it.
 pub(crate) fn take_digits(constraints: &mut Constraints, member: &str, given: Option<&Plaintext>) -> u32 {
     let Some(given) = given else {
         constraints.null(member);

@@ -1,4 +1,4 @@
-//! The use cases over a cluster in one process: `apply` is the real one, only the log is missing.
+//! Tests of the use cases against an in-process cluster, with the real `apply` but no Raft log.
 
 mod admin;
 mod cloudwatch;

@@ -1,4 +1,4 @@
-//! Alarms and their history.
+//! CloudWatch alarms and their history.
 
 use std::sync::Arc;
 
@@ -13,120 +13,101 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
 
-/// The reason of a new alarm's state. Source: recorded from AWS.
+/// The state reason of a new alarm, as recorded from AWS.
 const UNCHECKED: &str = "Unchecked: Initial alarm creation";
 
-/// An alarm.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Alarm {
-    /// Number of the record.
     pub uid: u64,
-    /// Account and region.
     pub home: Namespace,
-    /// Name, which is unique there.
+    /// Unique within the account and region.
     pub name: Arc<str>,
-    /// The terms that its owner has set.
     pub terms: AlarmTerms,
-    /// Tags.
     pub tags: Vec<Tag>,
-    /// Time when the terms were set.
+    /// When the configuration was last set.
     pub configured: Timestamp,
-    /// The state.
     pub status: AlarmStatus,
-    /// Log index of the last change.
+    /// The log index of the last change.
     pub changed_at: u64,
 }
 
-/// The subject of an alarm, and its actions.
+/// An alarm's configuration: what it evaluates, and its actions.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AlarmTerms {
-    /// Description.
     pub description: Option<Arc<str>>,
-    /// False while changes of the state are told to nobody.
+    /// If false, state changes send no notifications.
     pub actions_enabled: bool,
-    /// ARNs of the topics that are told of the state OK.
+    /// The ARNs of the topics to notify on entering `OK`.
     pub ok_actions: Vec<Arc<str>>,
-    /// The same of ALARM.
+    /// The ARNs of the topics to notify on entering `ALARM`.
     pub alarm_actions: Vec<Arc<str>>,
-    /// The same of INSUFFICIENT_DATA.
+    /// The ARNs of the topics to notify on entering `INSUFFICIENT_DATA`.
     pub insufficient_data_actions: Vec<Arc<str>>,
-    /// The subject.
     pub watched: Watched,
 }
 
-/// The subject of an alarm.
+/// What an alarm evaluates.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Watched {
-    /// A metric.
     Metric(Arc<MetricWatch>),
-    /// Other alarms, by the text of a rule.
+    /// The rule expression of a composite alarm.
     Rule(Arc<str>),
 }
 
-/// A metric with its threshold.
+/// The metric, threshold and evaluation settings of a metric alarm.
 #[derive(Clone, PartialEq, Eq)]
 pub struct MetricWatch {
-    /// The metric.
     pub metric: Metric,
-    /// `Sum`, or another statistic, or a percentile such as `p99`.
+    /// A statistic such as `Sum`, or a percentile such as `p99`.
     pub statistic: Arc<str>,
-    /// The unit that points must have.
+    /// The unit that data points must have.
     pub unit: Option<Arc<str>>,
-    /// Seconds of a period.
     pub period_seconds: u32,
-    /// Number of the periods that are looked at.
+    /// The number of periods to evaluate.
     pub evaluation_periods: u32,
-    /// Number of those that must breach; all of them if absent.
+    /// The number of evaluated periods that must breach. `None` means all of them.
     pub datapoints_to_alarm: Option<u32>,
-    /// The threshold, as a text that reads back as the same float.
+    /// The threshold, as text that round-trips to the same float.
     pub threshold: Arc<str>,
-    /// The side of the threshold that breaches.
     pub comparison: Comparison,
-    /// The meaning of a period without data, if the owner has named one.
+    /// How to treat periods without data, if the owner specified it.
     pub missing_data: Option<MissingData>,
-    /// True if percentiles of few samples leave the state as it is; absent if the owner has not said so.
+    /// True if a percentile with too few samples leaves the alarm state unchanged. `None` if the owner did not specify
+    /// it.
     pub ignores_few_samples: Option<bool>,
 }
 
-/// The side of a threshold that breaches.
+/// The comparison with the threshold that counts as a breach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Comparison {
-    /// The threshold and above.
     AtLeast,
-    /// Above.
     Above,
-    /// Below.
     Below,
-    /// The threshold and below.
     AtMost,
 }
 
-/// The meaning of a period without data.
+/// How an alarm treats a period without data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MissingData {
-    /// Nothing is known.
+    /// The period counts as unknown.
     Missing,
-    /// The state stays.
+    /// The alarm keeps its current state.
     Ignore,
-    /// The period breaches.
+    /// The period counts as breaching.
     Breaching,
-    /// The period is fine.
+    /// The period counts as within the threshold.
     NotBreaching,
 }
 
-/// States of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AlarmState {
-    /// All is well.
     Ok,
-    /// The threshold is breached.
     Alarm,
-    /// Too little is known.
     InsufficientData,
 }
 
 impl AlarmState {
-    /// Name in the API.
+    /// Returns the name used in the API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Ok => "OK",
@@ -136,106 +117,90 @@ impl AlarmState {
     }
 }
 
-/// The state of an alarm with its reason.
+/// An alarm's state and the reason for it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AlarmStatus {
-    /// The state.
     pub value: AlarmState,
-    /// The reason, for people.
+    /// The human-readable reason.
     pub reason: Arc<str>,
-    /// The reason in JSON.
+    /// The machine-readable reason, in JSON.
     pub reason_data: Option<Arc<str>>,
-    /// Time when the state or the reason was set.
+    /// When the state or the reason was last set.
     pub updated: Timestamp,
-    /// Time when the state began.
+    /// When the alarm entered this state.
     pub transitioned: Timestamp,
 }
 
-/// An entry in the history of alarms. It outlives its alarm.
+/// An alarm history entry. It outlives its alarm.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AlarmEvent {
-    /// Number of the record.
     pub uid: u64,
-    /// Account and region.
     pub home: Namespace,
-    /// Place in the history of the region.
+    /// The entry's position in the history of its account and region.
     pub sequence: u64,
-    /// Name of the alarm.
     pub alarm: Arc<str>,
-    /// True for an alarm on other alarms.
+    /// True if the alarm is a composite alarm.
     pub is_composite: bool,
-    /// Kind of the entry.
     pub kind: AlarmEventKind,
-    /// Time of the event.
     pub at: Timestamp,
-    /// The event in a sentence.
+    /// A one-sentence description.
     pub summary: Arc<str>,
-    /// The event in JSON.
+    /// The details, in JSON.
     pub data: Arc<str>,
 }
 
-/// Kinds of entries in the history of alarms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AlarmEventKind {
-    /// The alarm was made, changed or deleted.
+    /// The alarm was created, updated or deleted.
     ConfigurationUpdate,
-    /// The state has changed.
+    /// The alarm's state changed.
     StateUpdate,
-    /// A topic was told of that, or could not be.
+    /// A topic was notified of a state change, or the notification failed.
     Action,
 }
 
-/// Changes of alarms of one region: all of them are made, or none.
+/// Atomically changes alarms in one account and region.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EditAlarms {
-    /// Account and region.
     pub home: Namespace,
-    /// One change for each alarm.
+    /// At most one edit per alarm.
     pub edits: Vec<AlarmEdit>,
 }
 
-/// A change of one alarm.
+/// A change to one alarm.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AlarmEdit {
-    /// Name of the alarm.
     pub name: Arc<str>,
-    /// [`Alarm::changed_at`] that the change was decided on; 0 if there was no such alarm.
+    /// The [`Alarm::changed_at`] that the proposer saw, or 0 if the alarm did not exist.
     pub decided_on: u64,
-    /// The change.
     pub change: AlarmChange,
 }
 
-/// Changes of an alarm.
 #[derive(Clone, PartialEq, Eq)]
 pub enum AlarmChange {
-    /// The alarm is made, or gets other terms and keeps its state.
+    /// Creates the alarm, or replaces its configuration and keeps its state.
     Put(NewAlarm),
-    /// The actions are switched on or off.
+    /// Enables or disables the alarm's actions.
     EnableActions(bool),
-    /// The alarm gets other tags.
     Retag {
-        /// All its tags from now on.
+        /// The complete new set of tags.
         tags: Vec<Tag>,
     },
-    /// The alarm gets a state.
     SetState(NewAlarmState),
-    /// The alarm ends.
     Delete,
 }
 
-/// The terms of an alarm, and the tags of a new one.
+/// The parameters for creating or updating an alarm.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewAlarm {
-    /// The terms.
     pub terms: AlarmTerms,
-    /// The tags. An alarm that is there keeps its own.
+    /// Ignored if the alarm already exists.
     pub tags: Vec<Tag>,
 }
 
-/// A state for an alarm, with all that is told of it if it differs from the present one.
+/// A new alarm state, with the history entry and notification to emit if it differs from the current one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewAlarmState {
-    /// The state.
     pub value: AlarmState,
     /// See [`AlarmStatus::reason`].
     pub reason: Arc<str>,
@@ -243,7 +208,7 @@ pub struct NewAlarmState {
     pub reason_data: Option<Arc<str>>,
     /// See [`AlarmEvent::data`].
     pub history_data: Arc<str>,
-    /// The message for the topics of that state.
+    /// The message for the topics that are configured for this state.
     pub text: NoticeText,
     /// One decision for each of [`Monitoring::topics_to_authorize`].
     pub decisions: Vec<PublishDecision>,
@@ -255,24 +220,22 @@ impl Alarm {
         Self::arn_of(&self.home, &self.name)
     }
 
-    /// The ARN of an alarm of that name.
     pub fn arn_of(home: &Namespace, name: &str) -> String {
         format!("arn:aws:cloudwatch:{}:{}:alarm:{name}", home.region, home.account)
     }
 
-    /// Returns whether the alarm watches other alarms.
     pub const fn is_composite(&self) -> bool {
         matches!(self.terms.watched, Watched::Rule(_))
     }
 
-    /// The edit that makes a change of this alarm as it is now.
+    /// Returns an edit that applies `change` only if this alarm has not changed in the meantime.
     pub fn edit(&self, change: AlarmChange) -> AlarmEdit {
         AlarmEdit { name: self.name.clone(), decided_on: self.changed_at, change }
     }
 }
 
 impl AlarmTerms {
-    /// ARNs of the topics that are told of a state.
+    /// Returns the ARNs of the topics to notify on entering `state`.
     pub fn actions(&self, state: AlarmState) -> &[Arc<str>] {
         match state {
             AlarmState::Ok => &self.ok_actions,
@@ -283,22 +246,21 @@ impl AlarmTerms {
 }
 
 impl Monitoring {
-    /// The alarm of that name.
     pub fn alarm(&self, home: &Namespace, name: &str) -> Option<&Arc<Alarm>> {
         self.alarms.get(&(home.clone(), name.into()))
     }
 
-    /// The alarms of a region by name, from a name on.
+    /// Returns the alarms of an account and region in name order, starting at `name`.
     pub fn alarms_from<'a>(&'a self, home: &Namespace, name: &str) -> impl Iterator<Item = &'a Arc<Alarm>> + use<'a> {
         of_home(&self.alarms, (home.clone(), name.into())..)
     }
 
-    /// The alarms of all accounts.
+    /// Returns the alarms of all accounts.
     pub fn all_alarms(&self) -> impl Iterator<Item = &Arc<Alarm>> {
         self.alarms.values()
     }
 
-    /// The history of the alarms of a region, the oldest entry first.
+    /// Returns the alarm history of an account and region, oldest first.
     pub fn alarm_events<'a>(
         &'a self,
         home: &Namespace,
@@ -349,7 +311,7 @@ impl State {
         alarm
     }
 
-    /// The alarm after a change; `None` if it has ended.
+    /// Applies `change` and returns the updated alarm, or `None` if it was deleted.
     fn changed(&mut self, mut alarm: Alarm, change: AlarmChange) -> Option<Alarm> {
         match change {
             AlarmChange::Put(NewAlarm { terms, .. }) => self.configure(&mut alarm, terms),
@@ -372,8 +334,8 @@ impl State {
         self.note_configuration(alarm, "updated", "Update");
     }
 
-    /// Sets the state. The entry in the history and the messages are part of the same change, so none is lost or made
-    /// twice.
+    /// Sets the alarm's state. The history entry and the notifications are part of the same command, so they are
+    /// neither lost nor duplicated.
     fn set_alarm_state(&mut self, alarm: &mut Alarm, new: NewAlarmState) {
         let NewAlarmState { value, reason, reason_data, history_data, text, decisions } = new;
         let before = alarm.status.value;

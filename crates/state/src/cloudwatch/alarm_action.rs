@@ -78,7 +78,8 @@ impl State {
         self.note_event(alarm, AlarmEventKind::Action, summary, data);
     }
 
-    /// Drops the oldest messages until `text` fits, so that one dead receiver cannot keep alarms from the others.
+    /// Evicts the oldest messages until `text` fits, so that one dead subscriber cannot block alarm notifications to
+    /// the others.
     fn evict_notices(&mut self, home: &Namespace, text: &NoticeText) {
         let oldest = self.monitoring.notices_of(home).take(self.monitoring.excess_notices(home, text));
         let mut undelivered = 0;

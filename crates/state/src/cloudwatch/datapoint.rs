@@ -1,40 +1,36 @@
-//! A point of a metric: all values of one moment or period, summed up.
+//! Metric data points, which aggregate all values of one instant or period.
 
 use types::{Decimal, Timestamp, limits};
 
-/// The values of a period.
+/// The aggregated values of one period.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Point {
-    /// Start of the period.
+    /// The start of the period.
     pub at: Timestamp,
-    /// Number of the values. A gauge has 0 from the moment that it ends.
+    /// The sample count. For a gauge, 0 marks the time at which it stopped being reported.
     pub count: Decimal,
-    /// Sum of the values.
     pub sum: Decimal,
-    /// The least value.
     pub min: Decimal,
-    /// The greatest value.
     pub max: Decimal,
-    /// The values in their order, for percentiles. Empty if all are equal, or too many, or only their sum was told.
+    /// The sorted values, for percentiles. Empty if they are all equal, if there are too many, or if only their summary
+    /// statistics were reported.
     pub values: Vec<WeightedValue>,
 }
 
-/// A value, and the number of times that it has occurred.
+/// A value and its number of occurrences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WeightedValue {
-    /// The value.
     pub value: Decimal,
-    /// The number of times.
     pub count: Decimal,
 }
 
 impl Point {
-    /// The point of a value that has occurred so many times.
+    /// Creates a data point for `value` occurring `times` times.
     pub fn of(at: Timestamp, value: Decimal, times: u64) -> Self {
         Self { at, count: times.into(), sum: value.times(times), min: value, max: value, values: Vec::new() }
     }
 
-    /// The values in their order; `None` if they are not known any more.
+    /// Returns the sorted values, or `None` if they are no longer known.
     pub fn distribution(&self) -> Option<Vec<WeightedValue>> {
         match self.values.is_empty() {
             true => (self.min == self.max).then(|| vec![WeightedValue { value: self.min, count: self.count }]),
@@ -42,7 +38,7 @@ impl Point {
         }
     }
 
-    /// Adds the values of another point, and keeps `most_values` different ones at most.
+    /// Merges `other` into this point. The distribution is dropped if it would exceed `most_values` distinct values.
     pub fn add_keeping(&mut self, other: &Self, most_values: usize) {
         let (min, max) = (self.min.min(other.min), self.max.max(other.max));
         let both = (min != max).then(|| self.distribution().zip(other.distribution())).flatten();
@@ -51,12 +47,12 @@ impl Point {
         *self = Self { at: self.at, count, sum, min, max, values: values.unwrap_or_default() };
     }
 
-    /// Adds the values of another point.
+    /// Merges `other` into this point.
     pub fn add(&mut self, other: &Self) {
         self.add_keeping(other, limits::VALUES_PER_POINT);
     }
 
-    /// The room that the point takes, in points without values.
+    /// Returns the point's size for quota purposes. A point without a distribution has size 1.
     pub(super) fn weight(&self) -> u64 {
         1 + self.values.len() as u64 / 3
     }

@@ -1,4 +1,4 @@
-//! Metric filters: patterns that turn records of the audit trail into points of a metric.
+//! Metric filters: patterns that turn audit records into metric data points.
 
 use std::sync::Arc;
 
@@ -11,49 +11,41 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
 
-/// A metric filter.
 #[derive(Clone, PartialEq, Eq)]
 pub struct MetricFilter {
-    /// Number of the record.
     pub uid: u64,
-    /// Account and region.
     pub home: Namespace,
-    /// Name, which is unique there.
+    /// Unique within the account and region.
     pub name: Arc<str>,
-    /// The terms that its owner has set.
     pub terms: FilterTerms,
-    /// Time when they were set. Older records are not counted.
+    /// When the configuration was last set. Older audit records are not counted.
     pub created: Timestamp,
 }
 
-/// A pattern, and the point that a record with it adds.
+/// A filter pattern, and the data point that each matching audit record produces.
 #[derive(Clone, PartialEq, Eq)]
 pub struct FilterTerms {
-    /// The pattern.
     pub pattern: Arc<str>,
-    /// The metric. The values of its dimensions name members of the record: `$.eventName`.
+    /// The target metric. Its dimension values select fields of the audit record, such as `$.eventName`.
     pub metric: Metric,
-    /// A number, or the name of a member.
+    /// A number, or a field selector.
     pub value: Arc<str>,
-    /// The number that a record without the pattern adds.
+    /// The value to emit for an audit record that does not match.
     pub default_value: Option<Arc<str>>,
-    /// The unit of the points.
     pub unit: Option<Arc<str>>,
 }
 
-/// A new metric filter, other terms for one, or its end.
+/// Creates, updates or deletes a metric filter.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PutMetricFilter {
-    /// Account and region.
     pub home: Namespace,
-    /// Name of the filter.
     pub name: Arc<str>,
-    /// The terms; `None` ends the filter.
+    /// `None` deletes the filter.
     pub terms: Option<FilterTerms>,
 }
 
 impl Monitoring {
-    /// The metric filters of a region by name, from a name on.
+    /// Returns the metric filters of an account and region in name order, starting at `name`.
     pub fn filters_from<'a>(
         &'a self,
         home: &Namespace,
@@ -62,7 +54,6 @@ impl Monitoring {
         of_home(&self.filters, (home.clone(), name.into())..)
     }
 
-    /// The metric filter of that name.
     pub fn filter(&self, home: &Namespace, name: &str) -> Option<&Arc<MetricFilter>> {
         self.filters.get(&(home.clone(), name.into()))
     }

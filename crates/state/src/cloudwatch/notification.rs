@@ -1,7 +1,7 @@
-//! Messages that wait for their receivers.
+//! The queue of topic messages that are waiting for delivery.
 //!
-//! A message is a record from the moment that it is published until the leader has noted its last receiver. A new
-//! leader sends what is left. So a receiver may get a message twice, and then with the same id.
+//! A message is stored from publication until the leader has recorded delivery to its last subscriber, and a new leader
+//! sends whatever is left. Delivery is therefore at least once, and a duplicate has the same message ID.
 
 use std::sync::Arc;
 
@@ -16,77 +16,62 @@ use crate::store::table::Stored;
 
 const FULL: &str = "Too many messages of this region wait for their receivers. Try again later.";
 
-/// A message that some receivers of its topic still lack.
+/// A message that has not yet been delivered to all subscribers.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Notice {
-    /// Number of the record.
     pub uid: u64,
-    /// Account and region.
     pub home: Namespace,
-    /// Name of the topic.
     pub topic: Arc<str>,
-    /// The message.
     pub text: NoticeText,
-    /// Time when it was published.
+    /// When the message was published.
     pub at: Timestamp,
-    /// Ids of the subscriptions that lack it.
+    /// The IDs of the subscriptions that have not received it yet.
     pub waiting: Vec<Arc<str>>,
 }
 
-/// A message.
+/// The contents of a message.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NoticeText {
-    /// The id that receivers see, a UUID.
+    /// The message ID that subscribers see, a UUID.
     pub id: Arc<str>,
-    /// The subject.
     pub subject: Option<Arc<str>>,
-    /// The text.
     pub message: Arc<str>,
-    /// The attributes.
     pub attributes: Vec<MessageAttribute>,
 }
 
-/// An attribute of a message.
 #[derive(Clone, PartialEq, Eq)]
 pub struct MessageAttribute {
-    /// Name.
     pub name: Arc<str>,
     /// `String`, `String.Array`, `Number` or `Binary`.
     pub data_type: Arc<str>,
-    /// The value; bytes are in base 64.
+    /// Binary values are Base64-encoded.
     pub value: Arc<str>,
 }
 
-/// A message for a topic.
+/// Publishes a message to a topic.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Publish {
-    /// Account and region.
     pub home: Namespace,
-    /// Name of the topic.
     pub topic: Arc<str>,
-    /// [`Topic::changed_at`] that the request was decided on.
+    /// The [`Topic::changed_at`] against which the request was authorized.
     pub decided_on: u64,
-    /// The message.
     pub text: NoticeText,
 }
 
 /// The leader's report of completed and failed deliveries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoteDeliveries {
-    /// The messages with their receivers.
     pub deliveries: Vec<Delivery>,
 }
 
-/// A message and one of its receivers.
+/// The result of delivering one message to one subscriber.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Delivery {
-    /// Account and region.
     pub home: Namespace,
     /// [`Notice::uid`].
     pub notice: u64,
-    /// Id of the subscription.
     pub subscription: Arc<str>,
-    /// The reason why the receiver did not get the message. The alarm's history shows it.
+    /// Why the delivery failed, if it did. Shown in the alarm's history.
     pub failure: Option<Arc<str>>,
     /// True if the message stays queued after the failure.
     pub will_retry: bool,
@@ -110,7 +95,7 @@ impl NoteDeliveries {
 }
 
 impl NoticeText {
-    /// Bytes of the text and the attributes.
+    /// Returns the size of the message body and attributes.
     pub fn bytes(&self) -> usize {
         let of =
             |attribute: &MessageAttribute| attribute.name.len() + attribute.data_type.len() + attribute.value.len();
@@ -119,7 +104,7 @@ impl NoticeText {
 }
 
 impl Monitoring {
-    /// The messages of all accounts; those of one region in the order in which they were published.
+    /// Returns the queued messages of all accounts, in publication order within each region.
     pub fn notices(&self) -> impl Iterator<Item = &Arc<Notice>> {
         self.notices.values()
     }
@@ -129,7 +114,7 @@ impl Monitoring {
         of_home(&self.notices, (home.clone(), 0)..)
     }
 
-    /// Returns the number of oldest messages that have to go before `text` fits.
+    /// Returns how many of the oldest messages must be evicted for `text` to fit.
     pub(super) fn excess_notices(&self, home: &Namespace, text: &NoticeText) -> usize {
         let sizes = || self.notices_of(home).map(|notice| notice.text.bytes());
         let (mut count, mut bytes) = sizes().fold((1, text.bytes()), |(count, bytes), size| (count + 1, bytes + size));

@@ -1,7 +1,7 @@
-//! The counts of requests, which are sums over the audit trail.
+//! Request metering, aggregated from the audit trail.
 //!
-//! A report names the last record of a node that was counted before it, and is refused unless the state agrees. So a
-//! crash, a retry or a new leader neither loses a request nor counts it twice.
+//! Each report names the node's last audit record that was already counted, and is rejected unless the state agrees. A
+//! crash, retry or leader change therefore neither loses a request nor counts it twice.
 
 use std::sync::Arc;
 
@@ -13,47 +13,43 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
 
-/// The place in a node's audit trail up to which its records are counted.
+/// The position up to which a node's audit trail has been counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meter {
-    /// The node.
     pub node: NodeId,
-    /// Number of the last record that is counted.
+    /// The sequence number of the last audit record counted.
     pub through: u64,
 }
 
-/// The sums over some records of a node.
+/// Adds the totals from a range of one node's audit records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CountRecords {
-    /// The node.
     pub node: NodeId,
-    /// [`Meter::through`] before these records.
+    /// The expected [`Meter::through`] before this range.
     pub after: u64,
-    /// Number of the last of these records.
+    /// The sequence number of the last audit record in the range.
     pub through: u64,
-    /// Points for metrics; those of one account stand together.
+    /// Metric data points, grouped by account.
     pub data: Vec<Datum>,
-    /// Calls that are charged for.
+    /// Billable API calls.
     pub calls: Vec<CountedCalls>,
 }
 
-/// Calls for one row of usage.
+/// A call count for one usage row.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CountedCalls {
-    /// Account and region of the caller.
+    /// The caller's account and region.
     pub home: Namespace,
-    /// The month.
     pub month: Month,
-    /// The way of grouping that the row belongs to.
+    /// The grouping that the row belongs to.
     pub group: UsageGroup,
-    /// The name of the row there.
+    /// The row's name within the grouping.
     pub name: Arc<str>,
-    /// Number of the calls.
     pub calls: u64,
 }
 
 impl Monitoring {
-    /// Number of the last record of a node that is counted; 0 before the first one.
+    /// Returns the sequence number of the node's last counted audit record, or 0 if none has been counted.
     pub fn counted_through(&self, node: NodeId) -> u64 {
         self.meters.get(&node).map_or(0, |meter| meter.through)
     }
@@ -70,7 +66,7 @@ impl State {
             self.take_counted_data(of_account[0].home.account, of_account.iter().cloned());
         }
         for CountedCalls { home, month, group, name, calls } in calls {
-            // Names and tags of an account end with it.
+            // Principal names and tags are not retained for a closed account.
             if group == UsageGroup::All || self.is_open(home.account) {
                 self.add_usage(&home, month, group, name, UsageAmounts { calls, ..UsageAmounts::default() });
             }

@@ -1,4 +1,4 @@
-//! The end of old points, of old entries in the history of alarms, and of old months of usage.
+//! Retention of monitoring data: downsamples or removes old data points, alarm history and monthly usage.
 
 use std::sync::Arc;
 
@@ -9,25 +9,25 @@ use super::{AlarmEvent, Monitoring, Usage, remove_where};
 use crate::outcome::Applied;
 use crate::state::State;
 
-/// Records of each kind that one command folds or removes.
+/// The maximum number of records of each kind that one command downsamples or removes.
 const AT_ONCE: usize = 1_000;
 
-/// The end of what monitoring has kept for long enough, as much as one command ends.
+/// Downsamples or removes one batch of monitoring data that is past its retention period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TidyMonitoring {
-    /// The time that a quorum of the nodes agreed on when this was proposed.
+    /// The time that a quorum of nodes agreed on when this was proposed.
     pub not_after: Timestamp,
 }
 
 impl Monitoring {
-    /// Returns whether [`TidyMonitoring`] has something to do at a time.
+    /// Returns `true` if [`TidyMonitoring`] has work to do at `now`.
     pub fn has_to_tidy(&self, now: Timestamp) -> bool {
         self.series.values().any(|series| self.due_tier(series, now).is_some())
             || self.events.values().any(|event| is_outdated(event, now))
             || self.usage.values().next().is_some_and(|usage| is_settled(usage, now))
     }
 
-    /// The finest tier whose oldest record has to be folded.
+    /// Returns the finest tier whose oldest record is due for downsampling.
     fn due_tier(&self, series: &Series, now: Timestamp) -> Option<usize> {
         TIERS.iter().position(|tier| {
             let oldest = self.records_of(series.uid, tier.grain).next();

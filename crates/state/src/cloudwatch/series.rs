@@ -1,9 +1,9 @@
-//! Metrics and their points.
+//! Metric time series and their data points.
 //!
-//! Points stand in records of some hundred, so that a new one rewrites little. As they grow old, the points of a
-//! record are folded into coarser ones: see [`TIERS`].
+//! Points are stored in records of a few hundred each, so adding one rewrites little data. As a record ages, its points
+//! are downsampled to a coarser resolution: see [`TIERS`].
 //!
-//! A gauge has a point only where its value changes, and readers carry the value on. So a cluster without requests
+//! A gauge has a point only where its value changes, and readers carry the last value forward, so an idle cluster
 //! writes nothing.
 
 use std::collections::BTreeSet;
@@ -25,12 +25,12 @@ const DAY: u64 = 24 * HOUR;
 const FILTER_RESERVE_SINCE: Level = Level(3);
 /// The size of an account's custom metrics at which PutMetricData is rejected.
 const PUT_LIMIT: Room = Room { series: limits::CUSTOM_SERIES_PER_ACCOUNT, weight: 2 * limits::POINTS_PER_ACCOUNT };
-/// The size at which nodes drop the points of metric filters, and report that, before they propose them.
+/// The size at which nodes drop and report metric filter points instead of proposing them.
 const FILTER_LIMIT: Room = Room { series: 2 * PUT_LIMIT.series, weight: 3 * limits::POINTS_PER_ACCOUNT };
 /// The size at which `apply` drops them. Nodes count concurrently and can overshoot [`FILTER_LIMIT`] together.
 const FILTER_BACKSTOP: Room = Room { series: 2 * FILTER_LIMIT.series, weight: 4 * limits::POINTS_PER_ACCOUNT };
 
-/// The grains of points, with AWS's times of retention. Source: CloudWatch API reference, GetMetricData.
+/// The resolution tiers, with AWS's retention periods. Source: CloudWatch API reference, `GetMetricData`.
 pub(super) const TIERS: [Tier; 4] = [
     Tier { grain: 1, span: 10 * MINUTE, kept: 3 * HOUR },
     Tier { grain: 60, span: HOUR, kept: 15 * DAY },
@@ -38,109 +38,93 @@ pub(super) const TIERS: [Tier; 4] = [
     Tier { grain: 3_600, span: 10 * DAY, kept: 455 * DAY },
 ];
 
-/// Points of one grain. All times are seconds.
+/// A resolution tier. All durations are in seconds.
 #[derive(Clone, Copy)]
 pub(super) struct Tier {
-    /// Time of a point.
+    /// The period that one point covers.
     pub(super) grain: u32,
-    /// Time of a record.
+    /// The period that one record covers.
     pub(super) span: u64,
-    /// Age from which a record is folded into the next tier, or removed.
+    /// The age at which a record is downsampled into the next tier, or removed.
     pub(super) kept: u64,
 }
 
-/// The name of a metric.
+/// The identity of a metric.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Metric {
-    /// CloudWatch's namespace: `AWS/Usage`.
+    /// The CloudWatch namespace, such as `AWS/Usage`.
     pub namespace: Arc<str>,
-    /// The name in there.
     pub name: Arc<str>,
-    /// The dimensions; those of a series are in the order of their names.
+    /// Sorted by name when the metric belongs to a series.
     pub dimensions: Vec<Dimension>,
 }
 
-/// A part of a metric's name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dimension {
-    /// Name.
     pub name: Arc<str>,
-    /// Value.
     pub value: Arc<str>,
 }
 
-/// The points of a metric that have one unit.
+/// The time series of one metric and unit.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Series {
-    /// Number of the record.
     pub uid: u64,
-    /// Account and region.
     pub home: Namespace,
-    /// The metric.
     pub metric: Metric,
-    /// The unit.
     pub unit: Arc<str>,
-    /// The source of the points.
     pub kind: SeriesKind,
-    /// Time of the newest point.
+    /// The timestamp of the newest point.
     pub last: Timestamp,
-    /// The room that the points take.
+    /// The total size of the points, for quota purposes.
     pub weight: u64,
 }
 
-/// Sources of points.
+/// The source of a series' points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SeriesKind {
-    /// The cluster counts events.
+    /// Events that the cluster counts.
     Counter,
-    /// The cluster notes a value whenever it changes.
+    /// A value that the cluster records whenever it changes.
     Gauge,
-    /// PutMetricData, or a metric filter.
+    /// `PutMetricData` or a metric filter.
     Custom,
 }
 
-/// The points of a series in one span of time.
+/// The points of a series within one time span.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Points {
-    /// Number of the record.
     pub uid: u64,
     /// [`Series::uid`].
     pub series: u64,
-    /// Seconds of a point.
+    /// The resolution in seconds.
     pub grain: u32,
-    /// Start of the span.
+    /// The start of the span.
     pub start: Timestamp,
-    /// The points in the order of time.
+    /// Sorted by time.
     pub points: Vec<Point>,
 }
 
-/// A point for a series, which begins with it if it is not there.
+/// A point to add to a series. The series is created if it does not exist.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Datum {
-    /// Account and region.
     pub home: Namespace,
-    /// The metric.
     pub metric: Metric,
-    /// The unit.
     pub unit: Arc<str>,
-    /// The source.
     pub kind: SeriesKind,
-    /// True if the point keeps its second for some hours, and not only its minute.
+    /// True for a high-resolution point, which keeps one-second rather than one-minute resolution for a few hours.
     pub is_fine: bool,
-    /// The point.
     pub point: Point,
 }
 
-/// Points of one account.
+/// Adds data points for one account.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PutPoints {
-    /// The account.
     pub account: AccountId,
-    /// The points.
     pub data: Vec<Datum>,
 }
 
-/// The series and points that an account has, of its own metrics or of the built-in ones.
+/// The number of series and the total size of their points, for either the custom or the built-in metrics of an
+/// account.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Room {
     series: usize,
@@ -148,7 +132,7 @@ pub(super) struct Room {
 }
 
 impl Metric {
-    /// The metric with its dimensions in the order of their names.
+    /// Sorts the dimensions by name.
     #[must_use]
     pub fn sorted(mut self) -> Self {
         self.dimensions.sort();
@@ -163,7 +147,7 @@ impl Datum {
 }
 
 impl Monitoring {
-    /// The series of a region in the order of their metrics, from a metric on.
+    /// Returns the series of an account and region in metric order, starting at `metric`.
     pub fn series_from<'a>(
         &'a self,
         home: &Namespace,
@@ -173,12 +157,12 @@ impl Monitoring {
         behind.map(|(_, series)| series).take_while(move |series| series.home == home)
     }
 
-    /// The series of all accounts.
+    /// Returns the series of all accounts.
     pub fn all_series(&self) -> impl Iterator<Item = &Arc<Series>> {
         self.series.values()
     }
 
-    /// The points of a series in a range of time, tier by tier.
+    /// Returns the points of a series in `from..until`, tier by tier.
     pub fn points(&self, series: u64, from: Timestamp, until: Timestamp) -> impl Iterator<Item = &Point> {
         let of_tier = move |tier: Tier| {
             let first = floor(from, tier.span);
@@ -188,7 +172,7 @@ impl Monitoring {
         points.filter(move |point| (from..until).contains(&point.at))
     }
 
-    /// The newest point of a series before a moment.
+    /// Returns the newest point of a series before `moment`.
     pub fn point_before(&self, series: u64, moment: Timestamp) -> Option<&Point> {
         let of_tier = |tier: Tier| {
             let records = self.points.range((series, tier.grain, Timestamp::ZERO)..=(series, tier.grain, moment));
@@ -203,7 +187,7 @@ impl Monitoring {
         behind.map(|(_, series)| series).take_while(move |series| series.home.account == account)
     }
 
-    /// The records of a series in one tier, the oldest one first.
+    /// Returns the records of a series in one tier, oldest first.
     pub(super) fn records_of(&self, series: u64, grain: u32) -> impl Iterator<Item = &Arc<Points>> {
         let all = (series, grain, Timestamp::ZERO)..=(series, grain, Timestamp::from_millis(u64::MAX));
         self.points.range(all).map(|(_, record)| record)
@@ -237,7 +221,7 @@ impl State {
         self.take_data(account, data, limit);
     }
 
-    /// Takes all points of a request, or none.
+    /// Stores all points of a request, or rejects the whole request.
     pub(crate) fn put_points(&mut self, PutPoints { account, data }: PutPoints) -> Outcome {
         let room = self.monitoring.room(account, true);
         let custom = data.iter().filter(|datum| datum.kind == SeriesKind::Custom);
@@ -260,7 +244,7 @@ impl State {
         Ok(Applied::Noted)
     }
 
-    /// Takes the points of an account that have room.
+    /// Stores an account's points, dropping custom points that exceed `limit`.
     fn take_data(&mut self, account: AccountId, data: impl IntoIterator<Item = Datum>, limit: Room) {
         if !self.is_open(account) {
             return;
@@ -289,16 +273,16 @@ impl State {
         }
     }
 
-    /// Folds the oldest record of the tier that has most, before its time.
+    /// Frees space by downsampling the oldest record of the fullest tier early.
     fn make_room(&mut self, series: &mut Series) {
         let counted = |place: usize| (self.monitoring.records_of(series.uid, TIERS[place].grain).count(), place);
-        // The last two records of a tier have what alarms look at.
+        // Spare the last two records of a tier, which alarms evaluate.
         if let Some((3.., place)) = (0..TIERS.len()).map(counted).max() {
             self.fold_oldest(series, place);
         }
     }
 
-    /// Moves the oldest record of a tier into the next one. That of the last tier ends.
+    /// Downsamples the oldest record of a tier into the next tier. In the last tier, the record is dropped.
     pub(super) fn fold_oldest(&mut self, series: &mut Series, place: usize) {
         let oldest = self.monitoring.records_of(series.uid, TIERS[place].grain).next().map(|record| record.key());
         let Some(record) = oldest.and_then(|key| self.monitoring.points.remove(&key)) else { return };
@@ -337,7 +321,7 @@ fn weight(points: &[Point]) -> u64 {
     points.iter().map(Point::weight).sum()
 }
 
-/// The start of the period of so many seconds that a moment is in.
+/// Rounds `moment` down to a multiple of `seconds`.
 const fn floor(moment: Timestamp, seconds: u64) -> Timestamp {
     Timestamp::from_millis(moment.as_millis() / (seconds * 1_000) * (seconds * 1_000))
 }

@@ -1,4 +1,4 @@
-//! Topics: named lists of the receivers of messages.
+//! SNS topics and their subscriptions.
 
 use std::sync::Arc;
 
@@ -11,61 +11,53 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
 
-/// A topic.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Topic {
-    /// Number of the record.
     pub uid: u64,
-    /// Account and region.
     pub home: Namespace,
-    /// Name, which is unique there.
+    /// Unique within the account and region.
     pub name: Arc<str>,
-    /// All that its owner has set.
     pub terms: TopicTerms,
-    /// Log index of the last change.
+    /// The log index of the last change.
     pub changed_at: u64,
 }
 
-/// The settings and the receivers of a topic.
+/// A topic's settings and subscriptions.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct TopicTerms {
-    /// Name of the sender in e-mails; may be empty.
+    /// The sender name in emails. May be empty.
     pub display_name: Arc<str>,
-    /// Tags.
     pub tags: Vec<Tag>,
-    /// The receivers, the oldest one first.
+    /// Oldest first.
     pub subscriptions: Vec<Subscription>,
     /// The topic policy; `None` for the default one.
     pub policy: Option<Document>,
 }
 
-/// A receiver of the messages of a topic.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Subscription {
-    /// The end of its ARN, a UUID.
+    /// The UUID at the end of the subscription's ARN.
     pub id: Arc<str>,
     /// `https` or `email`.
     pub protocol: Arc<str>,
-    /// The URL or the address. A URL may hold a credential, so no log and no record has it.
+    /// The URL or email address. A URL may contain a credential, so it must never appear in logs or audit records.
     pub endpoint: Arc<str>,
-    /// True if the receiver gets the message without its envelope.
+    /// True for raw message delivery, without the JSON envelope.
     pub is_raw: bool,
-    /// The policy that chooses among the messages, in JSON.
+    /// The subscription filter policy, in JSON.
     pub filter_policy: Option<Arc<str>>,
-    /// True if that policy looks at the message, and not at its attributes.
+    /// True if the filter policy applies to the message body rather than to its attributes.
     pub filters_body: bool,
 }
 
-/// A new topic, other terms for one, or its end.
+/// Creates, updates or deletes a topic.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PutTopic {
-    /// Account and region.
     pub home: Namespace,
-    /// Name of the topic.
     pub name: Arc<str>,
-    /// [`Topic::changed_at`] that the change was decided on; 0 if there was no such topic.
+    /// The [`Topic::changed_at`] that the proposer saw, or 0 if the topic did not exist.
     pub decided_on: u64,
-    /// The terms; `None` ends the topic.
+    /// `None` deletes the topic.
     pub terms: Option<TopicTerms>,
 }
 
@@ -75,17 +67,15 @@ impl Topic {
         Self::arn_of(&self.home, &self.name)
     }
 
-    /// The ARN of a topic of that name.
     pub fn arn_of(home: &Namespace, name: &str) -> String {
         format!("arn:aws:sns:{}:{}:{name}", home.region, home.account)
     }
 
-    /// The subscription of that id.
     pub fn subscription(&self, id: &str) -> Option<&Subscription> {
         self.terms.subscriptions.iter().find(|subscription| *subscription.id == *id)
     }
 
-    /// The command that gives this topic, as it is now, other terms.
+    /// Returns a command that updates or deletes this topic only if it has not changed in the meantime.
     pub fn with(&self, terms: Option<TopicTerms>) -> PutTopic {
         PutTopic { home: self.home.clone(), name: self.name.clone(), decided_on: self.changed_at, terms }
     }
@@ -100,12 +90,11 @@ impl Subscription {
 }
 
 impl Monitoring {
-    /// The topic of that name.
     pub fn topic(&self, home: &Namespace, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(&(home.clone(), name.into()))
     }
 
-    /// The topics of a region by name, from a name on.
+    /// Returns the topics of an account and region in name order, starting at `name`.
     pub fn topics_from<'a>(&'a self, home: &Namespace, name: &str) -> impl Iterator<Item = &'a Arc<Topic>> + use<'a> {
         of_home(&self.topics, (home.clone(), name.into())..)
     }

@@ -16,10 +16,9 @@ use crate::state::State;
 /// The level that introduced topic policies.
 const POLICIES_SINCE: Level = Level(3);
 
-/// The decision of a topic's policy on the message of an alarm.
+/// The result of evaluating a topic's policy for an alarm notification.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishDecision {
-    /// The topic's ARN.
     pub topic_arn: Arc<str>,
     /// The [`Topic::changed_at`] on which the decision was made.
     pub decided_on: u64,
@@ -51,7 +50,7 @@ impl Monitoring {
         topics.filter(|topic| topic.terms.policy.is_some()).collect()
     }
 
-    /// Returns whether an edit carries a decision on the current version of each policy that applies to it.
+    /// Returns `true` if `edit` carries a decision for the current version of every topic policy that applies to it.
     pub(super) fn has_current_decisions(&self, home: &Namespace, edit: &AlarmEdit) -> bool {
         let (AlarmChange::SetState(new), Some(alarm)) = (&edit.change, self.alarm(home, &edit.name)) else {
             return true;

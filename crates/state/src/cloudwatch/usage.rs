@@ -1,9 +1,10 @@
-//! Usage: the time for which secrets were stored, and the calls, by month.
+//! Monthly usage accounting: secret storage time and API calls.
 //!
-//! No clock ticks for it. A secret is stored in *stretches*. One ends when the secret is marked for deletion, is removed
-//! or gets other tags, and is added to the sums then. A report adds the stretches that are still open.
+//! No timer drives this. A secret's storage time is divided into *stretches*. A stretch ends when the secret is
+//! scheduled for deletion, removed or retagged, and is then added to the totals. Reports also add the stretches that
+//! are still open.
 //!
-//! Prices and the kind of the free trial are no part of the state, so the sums have the time after each kind of trial.
+//! Prices and the type of free trial are not part of the state, so the totals track the time after each type of trial.
 
 use std::sync::Arc;
 
@@ -14,81 +15,72 @@ use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
 use crate::store::table::Stored;
 
-/// The sums of an account's month, grouped in one way.
+/// An account's totals for one month and one grouping.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Usage {
-    /// Number of the record.
     pub uid: u64,
-    /// The month.
     pub month: Month,
-    /// The account.
     pub account: AccountId,
-    /// The way of grouping.
     pub group: UsageGroup,
-    /// The rows in the order of their names and regions.
+    /// Sorted by name and region.
     pub rows: Vec<UsageRow>,
 }
 
-/// Ways of grouping usage.
+/// A way to group usage.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum UsageGroup {
-    /// All of it, in rows without a name.
+    /// All usage, in unnamed rows.
     All,
-    /// Calls by the ARN of their user or role.
+    /// Calls, by the ARN of the user or role.
     Principal,
-    /// The secrets that have a tag with this key, and the calls on them, by its value.
+    /// The secrets that have this tag key and the calls on them, by tag value.
     Tag(Arc<str>),
 }
 
-/// A row of usage.
 #[derive(Clone, PartialEq, Eq)]
 pub struct UsageRow {
-    /// The principal, or the value of the tag; [`UsageRow::OTHER`] for all that came when the rows were used up.
+    /// The principal or tag value. [`UsageRow::OTHER`] collects everything that arrived after the row limit was
+    /// reached.
     pub name: Arc<str>,
-    /// The region.
     pub region: Region,
-    /// The sums.
     pub amounts: UsageAmounts,
 }
 
-/// Time of storage, and calls.
+/// Storage time and call counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UsageAmounts {
-    /// Milliseconds for which secrets were stored.
+    /// The total storage time of all secrets.
     pub stored_millis: u64,
-    /// The part of these after the trial of each secret.
+    /// The part of the storage time after each secret's own free trial.
     pub after_own_trial_millis: u64,
-    /// The part of these after the trial of the account.
+    /// The part of the storage time after the account's free trial.
     pub after_account_trial_millis: u64,
-    /// Number of the calls.
     pub calls: u64,
 }
 
-/// The start of a secret's open stretch, where that is not its creation.
+/// The start of a secret's open stretch, if that differs from its creation time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stretch {
-    /// The secret or the replica.
+    /// The secret or replica.
     pub secret: SecretUid,
-    /// The start.
     pub since: Timestamp,
 }
 
-/// The start of an account's trial. It is written down before the account's first secret can be gone.
+/// The start of an account's free trial. It is stored before the account's first secret can be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trial {
-    /// The account.
     pub account: AccountId,
-    /// Time when its first secret was made.
+    /// When the account's first secret was created.
     pub began: Timestamp,
 }
 
 impl UsageRow {
-    /// Name of the row for all that has none of its own. No tag and no ARN has parentheses.
+    /// The name of the overflow row. It cannot collide, because tags and ARNs never contain parentheses.
     pub const OTHER: &'static str = "(other)";
 }
 
 impl UsageAmounts {
-    /// Adds other sums to these.
+    /// Adds `other`, saturating on overflow.
     pub const fn add(&mut self, other: Self) {
         self.stored_millis = self.stored_millis.saturating_add(other.stored_millis);
         self.after_own_trial_millis = self.after_own_trial_millis.saturating_add(other.after_own_trial_millis);
@@ -97,7 +89,7 @@ impl UsageAmounts {
         self.calls = self.calls.saturating_add(other.calls);
     }
 
-    /// The sums without a part of them.
+    /// Subtracts `part`, saturating at zero.
     #[must_use]
     pub const fn without(self, part: Self) -> Self {
         Self {
@@ -110,14 +102,14 @@ impl UsageAmounts {
 }
 
 impl Monitoring {
-    /// The sums of a month, by account, without the stretches that are open.
+    /// Returns a month's totals in account order, excluding open stretches.
     pub fn usage_of(&self, month: Month) -> impl Iterator<Item = &Arc<Usage>> {
         let first = AccountId::from_number(0).map(|account| (month, account, UsageGroup::All));
         let behind = first.into_iter().flat_map(|first| self.usage.range(first..));
         behind.map(|(_, usage)| usage).take_while(move |usage| usage.month == month)
     }
 
-    /// Returns whether an account's month has as many keys of tags as may be.
+    /// Returns `true` if the account has reached the limit on tag keys for the month.
     pub fn has_no_room_for_tags(&self, month: Month, account: AccountId) -> bool {
         let behind = self.usage.range((month, account, UsageGroup::Tag("".into()))..);
         let keys = behind.take_while(|(_, usage)| usage.month == month && usage.account == account);
@@ -126,7 +118,7 @@ impl Monitoring {
 }
 
 impl State {
-    /// Time when the first secret of an account was made; `None` before that.
+    /// Returns when the account's first secret was created, or `None` if it never had one.
     pub fn trial_began(&self, account: AccountId) -> Option<Timestamp> {
         if let Some(trial) = self.monitoring.trials.get(&account) {
             return Some(trial.began);
@@ -136,8 +128,8 @@ impl State {
         regions.filter_map(|(_, index)| self.secret(*index.by_creation.get_min()?)).map(|first| first.created).min()
     }
 
-    /// The part of a secret's open stretch that is in a month, if the stretch ended at `until`. `trial_began` is that
-    /// of its account.
+    /// Returns the part of a secret's open stretch that falls in `month`, as if the stretch ended at `until`.
+    /// `trial_began` is the start of the account's free trial.
     pub fn open_stretch(
         &self,
         secret: &Secret,
@@ -158,7 +150,7 @@ impl State {
         }
     }
 
-    /// Ends the stretches of a secret and its replicas, if `next` is charged in another way.
+    /// Closes the stretches of a secret and its replicas if `next` is billed differently.
     pub(crate) fn follow_usage(&mut self, next: &Secret) {
         let is_changed = |before: &&Arc<Secret>| {
             before.tags != next.tags || before.is_scheduled_for_deletion() != next.is_scheduled_for_deletion()
@@ -173,14 +165,14 @@ impl State {
         }
     }
 
-    /// Lets the open stretch of a secret begin now.
+    /// Opens a stretch for the secret at the current log time.
     pub(crate) fn begin_stretch(&mut self, secret: SecretUid) {
         if self.is_monitored() {
             self.monitoring.stretches.put(Stretch { secret, since: self.time });
         }
     }
 
-    /// Adds the open stretch of a secret to the sums.
+    /// Closes the secret's open stretch and adds it to the totals.
     pub(crate) fn end_stretch(&mut self, secret: &Secret) {
         if !self.is_monitored() || secret.is_scheduled_for_deletion() {
             return;

@@ -1,7 +1,7 @@
-//! Anchors of the audit trail: the ends of the nodes' chains of records, as the cluster remembers them.
+//! Audit trail anchors: the head of each node's hash chain, recorded in the replicated state.
 //!
-//! Each node reports the end of its chain every second, if there is news. Whoever changes the records of a node later,
-//! with all of its keys, contradicts what the log says here. The last report of each day stays.
+//! Each node reports its chain head once a second if it has advanced. Later tampering with a node's audit records
+//! contradicts the anchors, even if the attacker has all of that node's keys. The last report of each day is retained.
 
 use std::sync::Arc;
 
@@ -11,30 +11,28 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// End of a chain at a time.
+/// The head of a hash chain at a point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TrailAnchor {
-    /// Number of the last record.
+    /// The sequence number of the last audit record.
     pub sequence: u64,
-    /// SHA-256 over that record and, by the hash before it, over all earlier ones.
+    /// SHA-256 of that record. It covers all earlier records through the previous hash.
     pub hash: [u8; 32],
-    /// Time when the node reported it.
+    /// When the node reported it.
     pub at: Timestamp,
 }
 
 /// Anchors of one node's chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrailAnchors {
-    /// The node.
     pub node: NodeId,
-    /// The last one of each day, and the newest; oldest first.
+    /// The last anchor of each day, including the latest, oldest first.
     pub anchors: Vec<TrailAnchor>,
 }
 
-/// The report of the end of a node's chain.
+/// Reports the head of a node's hash chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AnchorTrail {
-    /// The node.
     pub node: NodeId,
     /// See [`TrailAnchor::sequence`].
     pub sequence: u64,
@@ -43,12 +41,12 @@ pub struct AnchorTrail {
 }
 
 impl State {
-    /// The anchors of all nodes that have reported any, by node.
+    /// Returns the anchors of every node that has reported any, ordered by node ID.
     pub fn trail_anchors(&self) -> impl Iterator<Item = &Arc<TrailAnchors>> {
         self.trails.values()
     }
 
-    /// Takes a report. One of an earlier record, as a retry brings it, changes nothing.
+    /// Records a chain head. A report that does not advance the chain, such as a retry, is ignored.
     pub(crate) fn anchor_trail(&mut self, command: &AnchorTrail) -> Outcome {
         let AnchorTrail { node, sequence, hash } = *command;
         if self.cluster.is_none() {

@@ -1,8 +1,8 @@
-//! The schedule of backups, and what has become of it.
+//! The backup schedule and its progress.
 //!
-//! The leader makes the backups, so a new leader goes on with the schedule from what the last one has noted here. Files
-//! are found by listing the place where they are: the state says of them only what an operator has to know before a
-//! provider of the root key goes.
+//! The leader takes the backups and records its progress here, so that a new leader can continue the schedule. Backup
+//! files are found by listing the destination. The state only stores what an operator needs to know about them before
+//! removing a root key provider.
 
 use std::sync::Arc;
 
@@ -13,42 +13,41 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
 
-/// The level that came with schedules of backups.
+/// The level that introduced backup schedules.
 const SINCE: Level = Level(2);
-/// The first level whose nodes all understand extended cron expressions and virtual-hosted buckets.
+/// The first level at which all nodes support extended cron expressions and virtual-hosted buckets.
 const EXTENDED_TERMS_SINCE: Level = Level(3);
 
-/// The schedule of backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupSchedule {
-    /// The terms.
     pub terms: BackupTerms,
-    /// Log index at which they were set.
+    /// The log index at which the schedule was set.
     pub since: u64,
-    /// Time when they were set, in log time.
+    /// The log time at which the schedule was set.
     pub at: Timestamp,
 }
 
-/// Places and times of backups, as an operator has set them.
+/// The backup destination, frequency and retention, as configured by an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupTerms {
-    /// A directory of the nodes, or `s3://bucket/prefix`.
+    /// A directory on the nodes, or `s3://bucket/prefix`.
     pub to: Arc<str>,
-    /// URL of the store, if it is not AWS's own.
+    /// The URL of the object store, if it is not AWS S3.
     pub endpoint: Option<Arc<str>>,
-    /// The region of the store.
+    /// The object store's region.
     pub region: Option<Arc<str>>,
-    /// True if the bucket name goes into the host name instead of the path. Needs level 3.
+    /// True for virtual-hosted-style URLs, which put the bucket name in the host name instead of the path. Requires
+    /// level 3.
     pub virtual_hosted: bool,
-    /// Authorities that the store's certificate may be of, in PEM. Absent for those of the system.
+    /// CA certificates for verifying the object store, in PEM. `None` uses the system's trust store.
     pub authorities: Option<Arc<str>>,
-    /// The secret with the access key for the store.
+    /// The secret that holds the object store's access key.
     pub credentials: Option<SecretArn>,
-    /// Times of day for full backups, `cron(...)` or `rate(...)`.
+    /// The schedule for full backups, as `cron(...)` or `rate(...)`.
     pub full: Option<Arc<str>>,
-    /// Longest time between two backups.
+    /// The maximum interval between two backups.
     pub every_seconds: Option<u64>,
-    /// Time for which backups are kept.
+    /// The retention period.
     pub keep_seconds: u64,
     /// True if `full` is a cron expression that rotation schedules do not allow. A leader of level 2 could not parse
     /// it, and would silently stop making backups.
@@ -61,60 +60,55 @@ impl BackupTerms {
     }
 }
 
-/// The progress of the schedule: what was made, and what has failed.
+/// The results of the scheduled backups so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupProgress {
-    /// The last backup, which was read back and found whole.
+    /// The latest backup that was read back and verified.
     pub last: Option<MadeBackup>,
-    /// The last attempt, if it has failed.
+    /// The latest attempt, if it failed.
     pub failure: Option<BackupFailure>,
-    /// Log indexes of the last full backups that were found whole, the newest one last.
+    /// The log indexes of the most recent verified full backups, oldest first.
     pub verified: Vec<u64>,
-    /// The backups that are kept, by what opens them, the oldest ones first.
+    /// The retained backups, grouped by the providers that can decrypt them, oldest first.
     pub kept: Vec<KeptBackups>,
 }
 
-/// A backup that was made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MadeBackup {
-    /// Name of the file.
+    /// The file name.
     pub name: Arc<str>,
-    /// The log index of the state in it.
+    /// The log index of the state in the backup.
     pub index: u64,
-    /// Time when it was begun.
+    /// When the backup started.
     pub at: Timestamp,
-    /// Number of the secrets in it.
+    /// The number of secrets in the backup.
     pub secrets: u64,
-    /// Bytes of the file.
+    /// The file size.
     pub bytes: u64,
 }
 
-/// An attempt that has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupFailure {
-    /// Time of the attempt.
     pub at: Timestamp,
-    /// The reason.
     pub reason: Arc<str>,
 }
 
-/// Kept backups that the same providers open.
+/// A group of retained backups that the same root key providers can decrypt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeptBackups {
-    /// Log index of the first one.
+    /// The log index of the first backup in the group.
     pub from: u64,
-    /// Number of them.
     pub count: u64,
-    /// The providers, each by its kind and its id.
+    /// The providers, identified by kind and ID.
     pub providers: Vec<Arc<str>>,
-    /// The same in words for people.
+    /// A human-readable description of `providers`.
     pub opens_with: Arc<str>,
 }
 
-/// Another schedule.
+/// Sets or removes the backup schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetBackupSchedule {
-    /// The terms; `None` ends the schedule.
+    /// `None` removes the schedule.
     pub terms: Option<BackupTerms>,
 }
 
@@ -124,22 +118,21 @@ impl SetBackupSchedule {
     }
 }
 
-/// Notes what has become of a schedule.
+/// Records the progress of the backup schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoteBackup {
-    /// [`BackupSchedule::since`] of the schedule; another one means Conflict.
+    /// Must match [`BackupSchedule::since`], or the command fails with `Conflict`.
     pub since: u64,
-    /// Everything that is to be known of it from now on.
+    /// Replaces the stored progress.
     pub progress: BackupProgress,
 }
 
 impl State {
-    /// The schedule of backups.
     pub const fn backup_schedule(&self) -> Option<&Arc<BackupSchedule>> {
         self.backup_schedule.as_ref()
     }
 
-    /// The progress of the schedule; `None` before the first attempt.
+    /// Returns the progress of the backup schedule, or `None` before the first attempt.
     pub const fn backup_progress(&self) -> Option<&Arc<BackupProgress>> {
         self.backup_progress.as_ref()
     }
@@ -147,10 +140,10 @@ impl State {
     pub(crate) fn set_backup_schedule(&mut self, index: u64, command: SetBackupSchedule) -> Outcome {
         let before = self.backup_schedule.as_ref().map(|schedule| &schedule.terms.to);
         if before != command.terms.as_ref().map(|terms| &terms.to) {
-            // The progress is that of another place.
+            // The stored progress describes the old destination.
             self.backup_progress = None;
         } else if let Some(progress) = &mut self.backup_progress {
-            // The next attempt is made at once: the new terms may be what was missing.
+            // Clear the failure to retry immediately: the new settings may have fixed it.
             Arc::make_mut(progress).failure = None;
         }
         let schedule = |terms| Arc::new(BackupSchedule { terms, since: index, at: self.time });

@@ -1,13 +1,13 @@
-//! The starts of the nodes: what a data directory that was put back from an older copy cannot know.
+//! Boot tracking, which detects a data directory that was rolled back to an older copy.
 //!
-//! A directory raises a counter at each start and draws a nonce for it. The state holds the latest that was reported of
-//! each node. A directory that was copied and put back begins again where the copy was made, so its next counters are
-//! old, or have other nonces than the ones the state holds.
+//! On every start, a data directory increments a counter and generates a nonce. The state stores the latest pair that
+//! each node reported. A rolled-back directory continues from the point at which it was copied, so its counters are
+//! either stale or have different nonces from the one in the state.
 //!
 //! # Correctness
-//! A directory reports all its starts since one that it knows the state to hold. So the state's facts about a node
-//! either stand in the reports of the node's own directory, or were superseded by an earlier report of it. Only another
-//! line of starts contradicts them, and it does so after any number of starts.
+//! A directory reports all its boots since one that it knows to be in the state. The boot that the state stores for a
+//! node therefore either appears in the reports from that node's directory, or was superseded by an earlier report from
+//! it. Only a diverged boot history can contradict the state, and it keeps doing so after any number of restarts.
 
 use std::sync::Arc;
 
@@ -17,22 +17,22 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::Stored;
 
-/// A data directory, by an id that was drawn when it was first used.
+/// A random ID that a data directory receives on first use.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct DataId(pub [u8; 16]);
 
 drawn_id!(DataId);
 
-/// One start of a node, or one raise of the counter while it ran.
+/// One start of a node, or one increment of the counter while it was running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Boot {
-    /// One more than that of the boot before.
+    /// The previous boot's counter plus one.
     pub counter: u64,
-    /// Drawn for it.
+    /// Generated randomly for this boot.
     pub nonce: u64,
 }
 
-/// Boots of one directory with nothing missing between them, the oldest first; at least one.
+/// A non-empty sequence of consecutive boots of one data directory, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Boots {
     first: u64,
@@ -40,41 +40,40 @@ pub struct Boots {
 }
 
 impl Boots {
-    /// Boots that a directory keeps until one of them is known to be in the state.
+    /// The maximum number of boots that a directory retains until it knows that one of them is in the state.
     pub const MAX: usize = 64;
 
-    /// A line whose first boot has that counter; `None` if it is empty, too long, or counts beyond the last number.
+    /// Creates a sequence that starts at the counter `first`. Returns `None` if `nonces` is empty or too long, or if
+    /// the counter would overflow.
     pub fn new(first: u64, nonces: Vec<u64>) -> Option<Self> {
         let more = u64::try_from(nonces.len().checked_sub(1)?).ok()?;
         first.checked_add(more)?;
         (nonces.len() <= Self::MAX).then_some(Self { first, nonces })
     }
 
-    /// The oldest.
     pub fn first(&self) -> Boot {
         Boot { counter: self.first, nonce: self.nonces.first().copied().unwrap_or_default() }
     }
 
-    /// The latest.
     pub fn last(&self) -> Boot {
         let before = self.nonces.len().saturating_sub(1) as u64;
         Boot { counter: self.first + before, nonce: self.nonces.last().copied().unwrap_or_default() }
     }
 
-    /// The nonces, the oldest first.
+    /// Returns the nonces, oldest first.
     pub fn nonces(&self) -> &[u64] {
         &self.nonces
     }
 
-    /// Adds a boot with that nonce. A line that is full stays as it is: a directory that has been started so often
-    /// without ever being heard is still known by its last boot.
+    /// Appends a boot. Does nothing if the sequence is full: a directory that has restarted this often without getting
+    /// a report through is still identified by its last recorded boot.
     pub fn raise(&mut self, nonce: u64) {
         if self.nonces.len() < Self::MAX && self.last().counter < u64::MAX {
             self.nonces.push(nonce);
         }
     }
 
-    /// Forgets what came before a boot of this line; whether there was anything.
+    /// Drops the boots before `boot`, if `boot` is in this sequence. Returns whether any were dropped.
     pub fn forget_before(&mut self, boot: Boot) -> bool {
         let Some(before) = self.position(boot.counter).filter(|at| *at > 0 && self.nonces[*at] == boot.nonce) else {
             return false;
@@ -84,7 +83,7 @@ impl Boots {
         true
     }
 
-    /// Returns whether a directory with this line cannot be the one that has reported `known`.
+    /// Returns `true` if `known` cannot have been reported by the directory that has this boot history.
     pub fn contradicts(&self, known: Boot) -> bool {
         match self.position(known.counter) {
             Some(at) => self.nonces[at] != known.nonce,
@@ -98,52 +97,44 @@ impl Boots {
     }
 }
 
-/// Facts about a node's data directory.
+/// The boot record of a node's data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeBoot {
-    /// The node.
     pub node: NodeId,
-    /// The node's data directory.
     pub data: DataId,
-    /// The latest boot that was reported.
+    /// The latest reported boot.
     pub boot: Boot,
-    /// The directory was found to lack what it had acknowledged: it is not heard again.
+    /// True if the directory has lost data that it had acknowledged. Such a directory is never accepted again.
     pub reverted: bool,
 }
 
-/// The report of a node's boots.
+/// Reports the boots of a node's data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegisterBoot {
-    /// The node.
     pub node: NodeId,
-    /// The directory that was started.
     pub data: DataId,
-    /// Boots of the directory.
     pub boots: Boots,
 }
 
-/// The end of a directory: the leader has found that it lacks data which it had acknowledged.
+/// Permanently excludes a data directory after the leader has found that it lost acknowledged data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MarkReverted {
-    /// The node.
     pub node: NodeId,
-    /// The directory.
     pub data: DataId,
 }
 
 impl State {
-    /// The facts about a node's data directory.
     pub fn node_boot(&self, node: NodeId) -> Option<&Arc<NodeBoot>> {
         self.boots.get(&node)
     }
 
-    /// The nodes that were ever heard and are members.
+    /// Returns the members that have reported at least once.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.boots.keys().copied()
     }
 
-    /// Forgets the boots of nodes that are no members any more. For entries of the log that change the membership,
-    /// at which every node calls it.
+    /// Drops the boot records of nodes that are no longer members. Every node calls this when it applies a membership
+    /// change.
     pub fn keep_boots_of(&mut self, is_member: impl Fn(NodeId) -> bool) {
         let gone: Vec<NodeId> = self.boots.keys().copied().filter(|node| !is_member(*node)).collect();
         for node in gone {
@@ -151,7 +142,7 @@ impl State {
         }
     }
 
-    /// Takes a report that continues what is known; any other one is refused and changes nothing.
+    /// Accepts a report that continues the known boot history. Any other report is rejected without effect.
     pub(crate) fn register_boot(&mut self, command: &RegisterBoot) -> Outcome {
         let RegisterBoot { node, data, ref boots } = *command;
         if let Some(known) = self.boots.get(&node) {

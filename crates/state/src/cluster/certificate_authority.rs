@@ -1,16 +1,18 @@
-//! The authorities of the cluster: one signs the certificates of nodes, the other those of client ports.
+//! The cluster's certificate authorities (CAs): one signs node certificates, the other server certificates for the
+//! client port.
 //!
-//! Their keys are in the state, sealed under the barrier. So every node that is not sealed renews its own certificates.
-//! The authority of clients is not here: its key stays with the operators, and no key in the cluster can make a client.
+//! Their private keys are in the state, encrypted under the encryption barrier, so every unsealed node can renew its
+//! own certificates. The client CA is not stored here: operators keep its key, and no key in the cluster can issue a
+//! client certificate.
 //!
-//! # A new authority
-//! The authority before it certifies the new one. So a node that was away, and a client that does not know the new one
-//! yet, take the new certificates all the same. The former authority goes by [`DropAuthority`], once every member has a
-//! certificate of the new one.
+//! # CA rotation
+//! The previous CA cross-signs the new one, so the new certificates are also accepted by a node that was offline and by
+//! a client that does not know the new CA yet. [`DropAuthority`] removes the previous CA once every member has a
+//! certificate from the new one.
 //!
 //! # Levels
-//! The state has authorities from level 2 on. The first ones also lie in the operator's directory, and leave the state
-//! when the level falls; later ones keep it from falling.
+//! The state stores CAs from level 2 on. The initial CAs are also in the operator directory, so a downgrade drops them
+//! from the state. A rotated CA blocks the downgrade.
 
 use std::sync::Arc;
 
@@ -21,17 +23,17 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// The certificates that an authority signs.
+/// The kind of certificate that a CA signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AuthorityRole {
-    /// Certificates of nodes, for the peer port.
+    /// Node certificates, for the peer port.
     Node = 1,
-    /// Certificates of client ports.
+    /// Server certificates, for the client port.
     Server = 2,
 }
 
 impl AuthorityRole {
-    /// The role's name in commands.
+    /// Returns the name that the command line uses for the role.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Node => "node",
@@ -40,80 +42,76 @@ impl AuthorityRole {
     }
 }
 
-/// An authority of the cluster.
+/// One of the cluster's CAs.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Authority {
-    /// The certificates that it signs.
     pub role: AuthorityRole,
-    /// 1 for the first authority of its role, and one more for each that follows.
+    /// The generation: 1 for the first CA of this role, incremented by each rotation.
     pub number: u32,
-    /// The authority's certificate, PEM. Certificates of the same key by other authorities may follow, which go behind
-    /// all that it signs.
+    /// The CA certificate in PEM, optionally followed by certificates for the same key from other CAs. Those are
+    /// appended to the chain of every certificate that this CA issues.
     pub certificate: Arc<str>,
-    /// The private key, PEM, a barrier record under [`Authority::key_name`].
+    /// The private key in PEM, encrypted under the encryption barrier for the name [`Authority::key_name`].
     pub key: Arc<[u8]>,
-    /// Time when it came.
+    /// When the CA was installed.
     pub since: Timestamp,
-    /// The authority before it, for as long as that is trusted.
+    /// The previous CA, while it is still trusted.
     pub former: Option<FormerAuthority>,
 }
 
-/// An authority that signs no more.
+/// A CA that no longer issues certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerAuthority {
-    /// The authority's certificate, PEM.
+    /// The CA certificate in PEM.
     pub certificate: Arc<str>,
-    /// Certificate that it has made for the authority that follows, PEM.
+    /// The cross-certificate that this CA issued for its successor, in PEM.
     pub successor: Arc<str>,
 }
 
-/// An authority that is to follow the one of its role, or to be the first.
+/// A CA to install, either as the first of its role or as the successor of the current one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewAuthority {
-    /// The certificates that it signs.
     pub role: AuthorityRole,
-    /// One more than that of the authority in the state; otherwise it means Conflict.
+    /// Must be the current CA's number plus one, or the command fails with `Conflict`.
     pub number: u32,
     /// See [`Authority::certificate`].
     pub certificate: Arc<str>,
-    /// The private key, sealed under the barrier.
+    /// The private key, encrypted under the encryption barrier.
     pub key: Arc<[u8]>,
-    /// See [`FormerAuthority::successor`]; absent for the first one.
+    /// See [`FormerAuthority::successor`]. `None` for the first CA.
     pub by_former: Option<Arc<str>>,
 }
 
-/// New authorities, one of a role at most, in the order of their roles.
+/// Installs new CAs: at most one per role, sorted by role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetAuthorities {
-    /// The authorities.
     pub authorities: Vec<NewAuthority>,
 }
 
-/// The end of the trust in a former authority.
+/// Stops trusting the previous CA of a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DropAuthority {
-    /// The certificates that it signed.
     pub role: AuthorityRole,
-    /// The number of the authority that follows it; otherwise it means Conflict.
+    /// Must be the current CA's number, or the command fails with `Conflict`.
     pub number: u32,
 }
 
 debug_as_name!(Authority, NewAuthority);
 
 impl Authority {
-    /// The name that the key of an authority is sealed under.
+    /// Returns the name that a CA's encrypted key is bound to.
     pub fn key_name(role: AuthorityRole, number: u32) -> String {
         format!("{} {number}", role.name())
     }
 }
 
 impl State {
-    /// The authority that signs certificates of a role now.
+    /// Returns the current CA for `role`.
     pub fn authority(&self, role: AuthorityRole) -> Option<&Arc<Authority>> {
         self.authorities.get(&role)
     }
 
-    /// Gives a state that is to be founded an authority in the place of the one that it has.
+    /// Replaces the CA for `role` with a first-generation one, in a state that is being restored.
     pub fn begin_authority(&mut self, role: AuthorityRole, certificate: Arc<str>, key: Arc<[u8]>) {
         self.authorities.put(Authority { role, number: 1, certificate, key, since: self.time, former: None });
     }
@@ -130,7 +128,7 @@ impl State {
         Ok(Applied::BootNoted)
     }
 
-    /// Refuses an authority that is not the next one. The one that is there passes: it may be set again.
+    /// Rejects a CA that is not the next generation. Setting the current CA again is allowed.
     fn must_follow(&self, new: &NewAuthority) -> Result<(), Refusal> {
         let Some(known) = self.authority(new.role) else {
             let is_first = new.number == 1 && new.by_former.is_none();
@@ -169,7 +167,7 @@ impl State {
         Ok(Applied::BootNoted)
     }
 
-    /// Puts a key that was sealed again in the place of the one that it was made of.
+    /// Replaces a CA key with its re-encrypted form, if the stored ciphertext is still `from`.
     pub(crate) fn reseal_authority(&mut self, role: AuthorityRole, from: &Arc<[u8]>, to: Arc<[u8]>) {
         if let Some(authority) = self.authorities.get(&role).filter(|authority| authority.key == *from) {
             let resealed = Authority { key: to, ..authority.as_ref().clone() };
@@ -208,7 +206,7 @@ impl Stored for Authority {
         self.role as u64
     }
 
-    /// The first one goes when the level falls, see the head of this file.
+    /// An initial CA does not block a downgrade, which drops it. See the module documentation.
     fn level(&self) -> Level {
         if self.number == 1 && self.former.is_none() { Level::FIRST } else { Level(2) }
     }

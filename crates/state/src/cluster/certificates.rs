@@ -1,11 +1,12 @@
-//! The certificates of the members, as each member reports them, and the authorities of clients.
+//! The certificates that members report, and the set of trusted client CAs.
 //!
-//! # Pins
-//! A member reports the public key of its node certificate before it uses it. Other members take a certificate with
-//! such a key after its end too. So a cluster that was off for a year, or whose clocks are wrong, starts and renews.
+//! # Key pinning
+//! A member reports the public key of its node certificate before using it. Other members accept a certificate with a
+//! pinned key even after it has expired, so a cluster that was off for a year, or whose clocks are wrong, can still
+//! start and renew its certificates.
 //!
 //! # Levels
-//! Members report from level 2 on. The reports go when the level falls.
+//! Members report their certificates from level 2 on. A downgrade to level 1 drops the reports.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,84 +19,81 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// The certificates of a member.
+/// The certificates that one member has reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeCertificates {
-    /// The member.
     pub node: NodeId,
-    /// SHA-256 of the public keys that the member proves itself by: the one in use, and the next one.
+    /// SHA-256 digests of the public keys that the member authenticates with: the current key and the next one.
     pub keys: Vec<[u8; 32]>,
-    /// The certificate of the peer port.
+    /// The node certificate, used on the peer port.
     pub peer: CertificateNote,
-    /// The authority that has signed it, PEM; empty if that is not known.
+    /// The CA that signed the node certificate, in PEM. Empty if unknown.
     pub node_authority: Arc<str>,
-    /// The certificate of the client port.
+    /// The server certificate, used on the client port.
     pub server: CertificateNote,
-    /// Authorities of clients in the member's own file, PEM.
+    /// The client CAs in the member's local file, in PEM.
     pub client_authorities: Vec<Arc<str>>,
-    /// Certificates of clients that end soon and were seen lately, by the name of the client.
+    /// Recently seen client certificates that expire soon, by client name.
     pub clients: Vec<EndingClient>,
 }
 
-/// Facts about a certificate in use.
+/// Metadata of a certificate that is in use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateNote {
-    /// The end of the certificate.
+    /// The expiry time.
     pub ends: Timestamp,
-    /// Time from which the member renews it; `None` if nobody but an operator does.
+    /// When the member starts to renew it. `None` if an operator must renew it.
     pub renews: Option<Timestamp>,
-    /// The number of the cluster's authority that has signed it; 0 for another authority.
+    /// The number of the cluster CA that signed it, or 0 for an external CA.
     pub authority: u32,
-    /// The file that the member has it from.
+    /// The file that the member loaded it from.
     pub path: Arc<str>,
 }
 
-/// The certificate of a client that ends soon.
+/// A client certificate that expires soon.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EndingClient {
     /// The URI in the certificate.
     pub name: Arc<str>,
-    /// The end of the certificate.
+    /// The expiry time.
     pub ends: Timestamp,
 }
 
-/// A member's report.
+/// Reports a member's certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoteCertificates {
-    /// The certificates, in the place of those that it has reported before.
+    /// Replaces the member's previous report.
     pub certificates: NodeCertificates,
 }
 
-/// Authorities of clients beside those in the members' own files.
+/// Cluster-wide changes to the client CAs in each member's local file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientAuthorities {
-    /// Authorities that all members trust, PEM.
+    /// CAs that every member trusts, in PEM.
     pub trusted: Vec<Arc<str>>,
-    /// Authorities that no member trusts, PEM, whatever its own file says.
+    /// CAs that no member trusts even if its local file lists them, in PEM.
     pub refused: Vec<Arc<str>>,
 }
 
-/// The beginning or the end of the trust in an authority of clients.
+/// Adds or removes a trusted client CA.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeClientAuthority {
-    /// The authority, PEM.
+    /// The CA certificate in PEM.
     pub certificate: Arc<str>,
-    /// True if members trust it from now on.
+    /// True to trust the CA, false to stop trusting it.
     pub trusted: bool,
 }
 
 impl State {
-    /// The certificates of all members that have reported them, by node.
     pub fn node_certificates(&self) -> impl Iterator<Item = &Arc<NodeCertificates>> {
         self.certificates.values()
     }
 
-    /// The certificates that a member has reported.
     pub fn certificates_of(&self, node: NodeId) -> Option<&Arc<NodeCertificates>> {
         self.certificates.get(&node)
     }
 
-    /// The authorities of clients that a member trusts which has these in its own file.
+    /// Returns the client CAs that a member trusts, given those in its local file.
     pub fn client_authorities(&self, of_file: impl IntoIterator<Item = Arc<str>>) -> BTreeSet<Arc<str>> {
         let mut trusted: BTreeSet<Arc<str>> = of_file.into_iter().collect();
         if let Some(changed) = &self.client_authorities {
@@ -105,13 +103,13 @@ impl State {
         trusted
     }
 
-    /// The client CA certificates that were removed, in PEM.
+    /// Returns the client CA certificates that were removed, in PEM.
     pub fn removed_client_authorities(&self) -> &[Arc<str>] {
         self.client_authorities.as_ref().map_or(&[], |changed| &changed.refused)
     }
 
-    /// The members that have no certificate of the present authority of a role. One whose client port has a certificate
-    /// of another authority needs none of the cluster's.
+    /// Returns the members that have no certificate from the current CA for `role`. A member whose server certificate
+    /// comes from an external CA does not need one.
     pub fn lacks_certificate_of(&self, role: AuthorityRole) -> impl Iterator<Item = NodeId> {
         let number = self.authority(role).map_or(0, |authority| authority.number);
         self.nodes().filter(move |node| {
@@ -123,8 +121,8 @@ impl State {
         })
     }
 
-    /// Forgets the certificates of nodes that are no members any more. For entries of the log that change the
-    /// membership, at which every node calls it.
+    /// Drops the certificate reports of nodes that are no longer members. Every node calls this when it applies a
+    /// membership change.
     pub fn keep_certificates_of(&mut self, is_member: impl Fn(NodeId) -> bool) {
         let gone: Vec<NodeId> = self.certificates.keys().copied().filter(|node| !is_member(*node)).collect();
         for node in gone {
@@ -132,7 +130,7 @@ impl State {
         }
     }
 
-    /// Forgets what a level without certificates does not know.
+    /// Drops the CAs and certificate reports, which level 1 cannot store.
     pub(crate) fn forget_certificates(&mut self) {
         self.authorities = Table::default();
         self.certificates = Table::default();
@@ -188,7 +186,7 @@ impl Stored for ClientAuthorities {
 
     fn key(&self) {}
 
-    /// An authority that was removed must not be trusted again because the level falls.
+    /// Blocks a downgrade, which would otherwise restore trust in a removed CA.
     fn level(&self) -> Level {
         Level(2)
     }

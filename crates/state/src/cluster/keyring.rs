@@ -1,14 +1,14 @@
-//! The keyring as the members of the cluster hand it on: sealed bytes, which each node writes to a file of its own. The
-//! state keeps them for nodes that were away.
+//! Distribution of the encrypted keyring between members. Each node writes it to a local file, and the state retains it
+//! for nodes that were offline.
 //!
-//! No running node has the root key, under which a keyring is sealed. So the command that brings a new barrier term
-//! carries it a second time, sealed under the term before it: a link of a chain that begins at the operator's keyring
-//! (`key-service/src/barrier.rs`). A node that holds any term gets to the newest one. A snapshot brings the chain
-//! before its chunks. A node writes the file before its barrier has the term, and does both before the entry counts as
-//! applied: nothing is sealed that the next start could not open.
+//! The keyring is encrypted under the root key, which no running node has. A command that introduces a new barrier key
+//! term therefore also carries that term encrypted under the previous one. This forms a chain that starts at the
+//! operator's keyring, so a node that holds any term can reach the newest. A snapshot sends the chain before its
+//! chunks. A node first writes the file and then adds the term to its encryption barrier, both before the entry counts
+//! as applied, so it never encrypts anything that it could not decrypt after a restart.
 //!
-//! Some records hold keys that are sealed under a barrier term by themselves. They outlive every log and checkpoint, so
-//! they are sealed again under a newer term before an older one is retired.
+//! Some records contain keys that are individually encrypted under a barrier key term. They outlive every log segment
+//! and checkpoint, so they are re-encrypted under a newer term before the old one is retired.
 
 use std::sync::Arc;
 
@@ -24,81 +24,80 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// The keyring that all nodes are to have.
+/// The keyring that every node should have.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Keyring {
-    /// 1 for the first one that came through the log, and one more for each that follows.
+    /// 1 for the first keyring distributed through the log, incremented by each later one.
     pub revision: u64,
-    /// The terms under the root key, and the wraps of the root key.
+    /// The barrier key terms encrypted under the root key, and the wrapped copies of the root key.
     pub sealed: Arc<[u8]>,
-    /// The same terms under the newest term of the keyring before, for nodes that have no root key; may be empty.
+    /// The same terms encrypted under the previous keyring's newest term, for nodes without the root key. May be empty.
     pub terms: Arc<[u8]>,
-    /// Time when the keyring came, in log time.
+    /// The log time at which the keyring was set.
     pub at: Timestamp,
-    /// The log index of the command.
+    /// The log index at which the keyring was set.
     pub index: u64,
-    /// The log index at which terms were last taken out; 0 while none was.
+    /// The log index at which barrier key terms were last retired, or 0 if none has been.
     pub retired_at: u64,
 }
 
-/// A keyring in the place of the one that the nodes have.
+/// Replaces the keyring on all nodes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SetKeyring {
-    /// One more than that of the keyring in the state, 1 where there is none; otherwise it means Conflict.
+    /// Must be the current revision plus one, or 1 if there is no keyring yet. Otherwise the command fails with
+    /// `Conflict`.
     pub revision: u64,
     /// See [`Keyring::sealed`].
     pub sealed: Arc<[u8]>,
     /// See [`Keyring::terms`].
     pub terms: Arc<[u8]>,
-    /// True if the keyring lacks terms of the one before. From then on, Conflict answers commands that were decided
-    /// earlier and bring sealed keys.
+    /// True if this keyring drops terms that the previous one had. Commands that carry encrypted keys and were prepared
+    /// before this one then fail with `Conflict`.
     pub retires: bool,
 }
 
-/// A key in the state that is sealed under a barrier term.
+/// Identifies a key in the state that is encrypted under a barrier key term.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SealedKey {
-    /// The key of the value fingerprints.
+    /// The HMAC key for value fingerprints.
     Idempotency,
-    /// The secret half of an access key.
+    /// A secret access key.
     AccessKey(AccessKeyId),
-    /// Material of an encryption key.
+    /// One version of an encryption key's material.
     Material {
-        /// The key.
         key: KeyId,
-        /// The number of the material, from 1.
+        /// The key material version, starting at 1.
         number: u32,
     },
-    /// Seed of the codes of the MFA device with that serial number.
+    /// The TOTP seed of the MFA device with this serial number.
     MfaSeed(Arc<str>),
-    /// Credential for the API server that reviews the tokens of the identity provider with that ARN.
+    /// The token review credential of the identity provider with this ARN.
     ReviewCredential(Arc<str>),
-    /// Key of an authority of the cluster.
+    /// The private key of a cluster CA.
     Authority(AuthorityRole),
 }
 
-/// The same key, sealed again.
+/// A key that has been re-encrypted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Resealed {
-    /// The key.
     pub key: SealedKey,
-    /// The bytes that the key must have; otherwise it stays as it is.
+    /// The expected current ciphertext. The key is left unchanged if this does not match.
     pub from: Arc<[u8]>,
-    /// The bytes that take their place.
+    /// The new ciphertext.
     pub to: Arc<[u8]>,
 }
 
-/// Keys that are sealed again under a newer term. The keys themselves stay the same, so nothing counts as changed.
+/// Re-encrypts keys under a newer barrier key term. The plaintext keys are the same, so no record counts as changed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Reseal {
-    /// Each key once.
+    /// At most one entry per key.
     pub keys: Vec<Resealed>,
 }
 
 debug_as_name!(Keyring, SetKeyring, Resealed, Reseal);
 
 impl Reseal {
-    /// See [`Command::level`]: the keys of authorities came with level 2.
+    /// See [`Command::level`]. CA keys were introduced in level 2.
     pub(crate) fn level(&self) -> Level {
         let is_new = |resealed: &Resealed| matches!(resealed.key, SealedKey::Authority(_));
         if self.keys.iter().any(is_new) { Level(2) } else { Level::FIRST }
@@ -106,12 +105,12 @@ impl Reseal {
 }
 
 impl State {
-    /// The keyring that came last; `None` while that of the operator's start is in use.
+    /// Returns the latest replicated keyring, or `None` while the operator's initial keyring is in use.
     pub const fn keyring(&self) -> Option<&Arc<Keyring>> {
         self.keyring.as_ref()
     }
 
-    /// All keys that are sealed under a barrier term, with their bytes.
+    /// Returns every key that is encrypted under a barrier key term, with its ciphertext.
     pub fn sealed_keys(&self) -> impl Iterator<Item = (SealedKey, &Arc<[u8]>)> {
         let idempotency = self.cluster.iter().map(|cluster| (SealedKey::Idempotency, &cluster.idempotency_key));
         let access_keys =
@@ -145,13 +144,14 @@ impl State {
         Ok(Applied::KeyringSet { revision })
     }
 
-    /// Returns whether a command may hold keys that are sealed under a term which was retired after the decision.
+    /// Returns `true` if `command` may carry keys encrypted under a barrier key term that was retired after
+    /// `decided_at`.
     pub(crate) fn is_under_retired_term(&self, command: &Command, decided_at: u64) -> bool {
         let retired_at = self.keyring.as_ref().map_or(0, |keyring| keyring.retired_at);
         decided_at < retired_at && holds_sealed_keys(command)
     }
 
-    /// Puts resealed keys in the places of the old ones, and passes over keys that have changed meanwhile.
+    /// Stores re-encrypted keys, skipping those that have changed in the meantime.
     pub(crate) fn reseal(&mut self, index: u64, command: Reseal) -> Applied {
         for Resealed { key, from, to } in command.keys {
             match key {
@@ -182,7 +182,7 @@ impl State {
 
     fn reseal_material(&mut self, index: u64, id: &KeyId, number: u32, from: &Arc<[u8]>, to: Arc<[u8]>) {
         let Some(key) = self.keys.by_id.get(id) else {
-            // This entry of the log has the material of a key that was destroyed before it.
+            // The key has already been destroyed, but this log entry still contains its material.
             self.keys.destroyed.is_in_log_through(id, index);
             return;
         };
@@ -198,7 +198,7 @@ impl State {
     }
 }
 
-/// Returns whether a command brings keys that its proposer has sealed under a term.
+/// Returns `true` if `command` carries keys that its proposer encrypted under a barrier key term.
 fn holds_sealed_keys(command: &Command) -> bool {
     match command {
         Command::CreateKey(_) | Command::Reseal(_) | Command::SetAuthorities(_) => true,

@@ -1,11 +1,13 @@
-//! The level: a number in the replicated state that controls what is written and what [`State::apply`] does.
+//! The level (cluster version): a number in the replicated state that controls what may be written and how
+//! [`State::apply`] behaves.
 //!
-//! Neighbouring releases run in one cluster and read one log. So a new command, record or member may come only once
-//! every member can read it. Each release brings one level, and knows it and the two before. While a cluster is
-//! upgraded it keeps the level of the old release, and everything that the new one writes has the old form: a node can
-//! go back to the old program at any time. The level rises when all members know the next one.
+//! During a rolling upgrade, adjacent releases run in one cluster and read the same log, so a new command, record or
+//! field may only be written once every member can read it. Each release introduces one level, and supports that level
+//! and the two before it. The cluster stays at the old release's level during the upgrade, and the new release writes
+//! only the old format, so a node can be downgraded to the old binary at any time. The level is raised once all members
+//! support the next one.
 //!
-//! A state that names no level has the first one. Releases before levels know nothing else.
+//! A state without a level record is at the first level, the only one that releases predating levels support.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,28 +20,27 @@ use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// Releases after its own that know a level.
+/// The number of later releases that still support a level.
 const LATER_RELEASES: u32 = 2;
-/// Records that a refusal names.
+/// The maximum number of records that a downgrade error lists.
 const NAMED_RECORDS: usize = 10;
 
-/// A level of the replicated state.
+/// A cluster version, which gates the commands and records that may be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level(pub u32);
 
 impl Level {
-    /// The level of a state that names none.
+    /// The level of a state without a level record.
     pub const FIRST: Self = Self(1);
-    /// The level that this release brings.
+    /// The level that this release introduces.
     pub const NEWEST: Self = Self(3);
 
-    /// The level after this one.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// The level before this one; `None` for the first one.
+    /// Returns the previous level, or `None` for the first one.
     pub const fn before(self) -> Option<Self> {
         if self.0 > Self::FIRST.0 { Some(Self(self.0 - 1)) } else { None }
     }
@@ -51,36 +52,31 @@ impl fmt::Display for Level {
     }
 }
 
-/// The levels that a program knows, without a gap.
+/// The contiguous range of levels that a binary supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Levels {
-    /// The oldest.
     pub oldest: Level,
-    /// The newest: that of the program's own release.
+    /// The level that the binary's own release introduced.
     pub newest: Level,
 }
 
 impl Levels {
-    /// The levels that this program knows.
+    /// The levels that this binary supports.
     pub const KNOWN: Self = Self { oldest: Level::FIRST, newest: Level::NEWEST };
-    /// The levels of a program that names none.
+    /// The levels assumed for a binary that does not report any.
     pub const UNNAMED: Self = Self { oldest: Level::FIRST, newest: Level::FIRST };
 
-    /// The levels of this program without those above one.
+    /// Returns this binary's levels, capped at `newest`.
     #[must_use]
     pub fn up_to(newest: Level) -> Self {
         Self { newest: newest.min(Self::KNOWN.newest), ..Self::KNOWN }
     }
 
-    /// Returns whether the program knows a level.
     pub const fn has(self, level: Level) -> bool {
         self.oldest.0 <= level.0 && level.0 <= self.newest.0
     }
 
-    /// Refuses data of a level that the program does not know.
-    ///
-    /// # Errors
-    /// [`UnknownLevel`], in words for the operator.
+    /// Checks that the binary supports data at `level`. The error is worded for operators.
     pub const fn must_have(self, level: Level) -> Result<(), UnknownLevel> {
         if self.has(level) { Ok(()) } else { Err(UnknownLevel { level, known: self }) }
     }
@@ -94,12 +90,12 @@ impl fmt::Display for Levels {
     }
 }
 
-/// Data of a level that the program does not know.
+/// The error for data at a level that the binary does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownLevel {
     /// The level of the data.
     pub level: Level,
-    /// The levels that the program knows.
+    /// The levels that the binary supports.
     pub known: Levels,
 }
 
@@ -112,7 +108,7 @@ impl fmt::Display for UnknownLevel {
 impl std::error::Error for UnknownLevel {}
 
 impl UnknownLevel {
-    /// The message of a program of release `own`, whose newest level is [`Level::NEWEST`].
+    /// Formats the message for a binary of release `own`, whose newest level is [`Level::NEWEST`].
     fn words(self, own: &Release) -> String {
         let Self { level, known } = self;
         let (first, last) = (own.of(level), own.of(Level(level.0.saturating_add(LATER_RELEASES))));
@@ -128,7 +124,7 @@ impl UnknownLevel {
     }
 }
 
-/// The number of a release without its patch. The next minor release has the next level.
+/// A release version without the patch number. Each minor release introduces the next level.
 struct Release {
     major: u32,
     minor: u32,
@@ -140,7 +136,8 @@ impl Release {
         Self { major: number(env!("CARGO_PKG_VERSION_MAJOR")), minor: number(env!("CARGO_PKG_VERSION_MINOR")) }
     }
 
-    /// The release that has brought a level, or will, if this one has brought [`Level::NEWEST`].
+    /// Returns the release that introduced or will introduce `level`, assuming that this one introduced
+    /// [`Level::NEWEST`].
     fn of(&self, level: Level) -> Self {
         let minor = self.minor.saturating_add(level.0).saturating_sub(Level::NEWEST.0);
         Self { major: self.major, minor }
@@ -153,42 +150,38 @@ impl fmt::Display for Release {
     }
 }
 
-/// The level of a cluster, once it is above the first one.
+/// The level record of a cluster that is above the first level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Upgrade {
-    /// The level.
     pub level: Level,
-    /// True if the level does not rise by itself.
+    /// True if the level is not raised automatically.
     pub held: bool,
 }
 
-/// Another level, or another wish whether it rises by itself.
+/// Changes the level, or whether it is raised automatically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SetLevel {
-    /// The level that the state must have; otherwise it means Conflict.
+    /// Must be the current level, or the command fails with `Conflict`.
     pub from: Level,
-    /// The same level, the next one, or the one before.
+    /// The same level, the next one, or the previous one.
     pub to: Level,
-    /// See [`Upgrade::held`]. The first level has no place for it.
+    /// See [`Upgrade::held`]. Ignored at the first level, which cannot store it.
     pub held: bool,
 }
 
 impl State {
-    /// The level that everything is written by.
+    /// Returns the cluster's current level.
     pub fn level(&self) -> Level {
         self.upgrade.as_ref().map_or(Level::FIRST, |upgrade| upgrade.level)
     }
 
-    /// Returns whether the level stays until an operator raises it.
+    /// Returns `true` if the level stays fixed until an operator raises it.
     pub fn level_is_held(&self) -> bool {
         self.upgrade.as_ref().is_some_and(|upgrade| upgrade.held)
     }
 
-    /// Refuses a command that needs a higher level than the state has. Before the cluster there is no level: its first
-    /// command brings it.
-    ///
-    /// # Errors
-    /// The caller's error, with the command that raises the level.
+    /// Rejects a command that requires a higher level than the cluster's, with an error that explains how to raise the
+    /// level. Before bootstrap there is no level, because the first command sets it.
     pub fn must_allow(&self, command: &Command) -> Result<(), Refusal> {
         let (needed, level) = (command.level(), self.level());
         if needed <= level || self.cluster.is_none() {
@@ -211,7 +204,7 @@ impl State {
         if above.is_empty() { Ok(()) } else { Err(needed_by(self.level(), &above, describe)) }
     }
 
-    /// The user-facing name of a record that can block a downgrade.
+    /// Returns the user-facing name of a record that can block a downgrade.
     fn describe(&self, key: &RecordKey) -> Option<String> {
         fn find<R: Stored>(table: &Table<R>, number: u64) -> Option<&Arc<R>> {
             table.values().find(|record| record.number() == number)
@@ -253,7 +246,7 @@ impl State {
                 // The outcome is replicated, so this text must not differ from that of older releases.
                 return Err(needed_by(from, &above, name_of).into());
             }
-            // Outcomes may have forms that the lower level lacks.
+            // Stored outcomes may have variants that the lower level cannot represent.
             self.proposals.forget_all();
             self.downgrade_credentials(to);
             self.downgrade_founding(to);
@@ -264,17 +257,17 @@ impl State {
             self.forget_the_past();
         }
         self.take_level(to, held);
-        // Every level knows this outcome, so that it may be remembered at all of them.
+        // Every level can store this outcome.
         Ok(Applied::BootNoted)
     }
 
-    /// Takes a level. The first one leaves no record, so that releases before levels can read the state.
+    /// Sets the level. The first level has no record, so that releases predating levels can read the state.
     pub(crate) fn take_level(&mut self, level: Level, held: bool) {
         self.upgrade = (level > Level::FIRST).then(|| Arc::new(Upgrade { level, held }));
     }
 }
 
-/// The refusal of a lower level, with the records that are in its way.
+/// Builds the error for a downgrade that `records` block.
 fn needed_by(level: Level, records: &[RecordKey], name: impl Fn(&RecordKey) -> String) -> ApiError {
     let mut names: Vec<String> = records.iter().take(NAMED_RECORDS).map(name).collect();
     if records.len() > NAMED_RECORDS {
@@ -285,7 +278,7 @@ fn needed_by(level: Level, records: &[RecordKey], name: impl Fn(&RecordKey) -> S
     ApiError::new(ErrorCode::InvalidRequest, message)
 }
 
-/// The name of a record for people: its kind in small letters, and its number if there may be several.
+/// Returns a readable name for a record: its kind in lower case, followed by its UID unless it is a singleton.
 fn name_of(key: &RecordKey) -> String {
     let mut name = String::new();
     for letter in format!("{:?}", key.kind).chars() {
@@ -297,7 +290,7 @@ fn name_of(key: &RecordKey) -> String {
     if key.id == 0 { name } else { format!("{name} {}", key.id) }
 }
 
-/// The record goes when the level falls to the first one, so it needs none itself.
+/// A downgrade to the first level removes this record, so it requires no level itself.
 impl Stored for Upgrade {
     type Key = ();
 

@@ -1,12 +1,12 @@
-//! Quotas: upper limits on the number of things that callers make.
+//! Quotas: configurable limits on the resources that callers can create.
 //!
-//! They are part of the state, and not of any node's configuration, because [`State::apply`] must come to the same
-//! result on every node. No decision rests on them, so setting one makes no command void. Invariants do not name them
-//! either: a state with more than a quota must still load. A quota that is lowered removes nothing; only more is
-//! refused. A new version of a secret makes room down to the quota, as always: the oldest versions go that have no
-//! label and are not young.
+//! Quotas are replicated state rather than node configuration, because [`State::apply`] must produce the same result on
+//! every node. Authorization does not depend on them, so setting one does not invalidate any command. They are not
+//! invariants either: a state that exceeds a quota must still load. Lowering a quota removes nothing and only rejects
+//! further growth. As usual, adding a version to a secret prunes it down to the quota, by removing the oldest versions
+//! that are unlabelled and not recent.
 //!
-//! Limits on one request are not quotas: they stand in [`types::limits`], and are the upper bounds of the quotas.
+//! Per-request limits are not quotas. They are defined in [`types::limits`] and are the upper bounds of the quotas.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -20,24 +20,23 @@ use crate::store::table::{Check, Stored, ensure};
 
 macro_rules! quotas {
     ($(#[doc = $doc:literal] $quota:ident = $name:literal: $default:expr, $bounds:expr;)+) => {
-        /// Things whose number has a quota.
+        /// A resource limit that operators can configure.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Quota {
             $(#[doc = $doc] $quota,)+
         }
 
         impl Quota {
-            /// All quotas.
             pub const ALL: &'static [Self] = &[$(Self::$quota),+];
 
-            /// The quota's name, in kebab case.
+            /// Returns the quota's name, in kebab case.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Self::$quota => $name,)+
                 }
             }
 
-            /// Description of the quota, with its unit and AWS's own value.
+            /// Returns the quota's description, including its unit and AWS's value.
             pub fn description(self) -> &'static str {
                 match self {
                     $(Self::$quota => $doc,)+
@@ -45,14 +44,14 @@ macro_rules! quotas {
                 .trim()
             }
 
-            /// Value of the quota while no other one was set.
+            /// Returns the value that applies until an operator sets one.
             pub const fn default_value(self) -> usize {
                 match self {
                     $(Self::$quota => $default,)+
                 }
             }
 
-            /// The values that it can have.
+            /// Returns the range of allowed values.
             pub const fn bounds(self) -> RangeInclusive<usize> {
                 match self {
                     $(Self::$quota => $bounds,)+
@@ -62,8 +61,9 @@ macro_rules! quotas {
     };
 }
 
-// The upper bounds are limited by the size of one command and one record, the lower ones by the needs of rotations. All
-// of it decides the results of `apply`, and records of quotas are in this order: add at the end, and change nothing.
+// The upper bounds follow from the maximum size of a command and a record, and the lower bounds from what rotation
+// needs. The names, values and order affect the results of `apply` and the stored records: append new quotas at the
+// end, and never change existing ones.
 quotas! {
     #[doc = " Secrets and replicas of an account in a region, those that are scheduled for deletion too (AWS: 500,000)."]
     SecretsPerRegion = "secrets-per-region": limits::SECRETS_PER_REGION, 1..=10_000_000;
@@ -90,37 +90,33 @@ quotas! {
 }
 
 impl Quota {
-    /// The quota of that name.
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|quota| quota.name() == name)
     }
 }
 
-/// The quotas that were set. The others have their defaults.
+/// The quotas that were set explicitly. All others have their default values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Quotas {
-    /// Value of each quota that was set, which may equal the default. At least one.
+    /// Never empty. A value may equal the default.
     pub set: BTreeMap<Quota, usize>,
 }
 
-/// Another value for a quota.
+/// Sets a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SetQuota {
-    /// The quota.
     pub quota: Quota,
-    /// The new value.
     pub value: usize,
 }
 
 impl State {
-    /// The value of a quota.
+    /// Returns the effective value of a quota.
     pub fn quota(&self, quota: Quota) -> usize {
         let set = self.quotas.as_ref().and_then(|quotas| quotas.set.get(&quota));
         set.copied().unwrap_or(quota.default_value())
     }
 
-    /// # Errors
-    /// InvalidParameter outside of the quota's bounds.
+    /// Sets a quota. Fails with `InvalidParameter` if the value is out of bounds.
     pub(crate) fn set_quota(&mut self, command: SetQuota) -> Outcome {
         let SetQuota { quota, value } = command;
         if self.cluster.is_none() {

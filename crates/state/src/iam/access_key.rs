@@ -1,4 +1,4 @@
-//! Access keys, and their last uses.
+//! Access keys and their last-used records.
 
 use std::sync::Arc;
 
@@ -8,74 +8,67 @@ use crate::outcome::Applied;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// The owner of an access key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Owner {
-    /// The account itself.
+    /// The account's root user.
     Root(AccountId),
-    /// A user.
     User(UniqueId),
 }
 
-/// An access key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AccessKey {
-    /// The record's number.
     pub uid: u64,
-    /// The public half.
+    /// The access key ID.
     pub id: AccessKeyId,
-    /// The secret half, a barrier record: HMAC verification needs it in the clear.
+    /// The secret access key. It is encrypted under the encryption barrier rather than hashed, because HMAC
+    /// verification needs the plaintext.
     pub secret: Arc<[u8]>,
     /// The principal that the key authenticates.
     pub owner: Owner,
-    /// True if the key authenticates its owner.
+    /// An inactive key does not authenticate.
     pub active: bool,
-    /// Time when the key was made.
     pub created: Timestamp,
-    /// Log index of the last change.
+    /// The log index of the last change.
     pub changed_at: u64,
 }
 
-/// The last use of an access key. It is no part of the key, since decisions do not rest on it.
+/// The last use of an access key. It is a separate record because authorization does not depend on it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct LastUse {
-    /// The number of the key's record.
+    /// The UID of the access key's record.
     pub uid: u64,
-    /// The key.
     pub key: AccessKeyId,
-    /// Time of the use, by the clock of the node that got the request.
+    /// The time of use, according to the clock of the node that received the request.
     pub at: Timestamp,
     /// The region that the request was signed for.
     pub region: Region,
-    /// The service that it was signed for, as in a credential scope.
+    /// The service that the request was signed for, as named in the credential scope.
     pub service: Arc<str>,
 }
 
-/// Uses of access keys.
+/// Records uses of access keys.
 #[derive(Clone, PartialEq, Eq)]
 pub struct KeysUsed {
-    /// Each key once.
+    /// At most one entry per key.
     pub uses: Vec<KeyUse>,
 }
 
-/// A use of an access key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct KeyUse {
-    /// The key.
     pub key: AccessKeyId,
-    /// By the clock of the node that was asked.
+    /// The time of use, according to the clock of the node that received the request.
     pub at: Timestamp,
     /// The region that the request was signed for.
     pub region: Region,
-    /// The service that it was signed for, as in a credential scope.
+    /// The service that the request was signed for, as named in the credential scope.
     pub service: Arc<str>,
 }
 
 debug_as_name!(AccessKey, LastUse, KeysUsed, KeyUse);
 
 impl State {
-    /// Dates uses of access keys, as many as one command may have. Keys that are gone are passed over, no date goes
-    /// back, and none is after log time.
+    /// Updates last-used records, up to the per-command limit. Deleted keys are skipped. A timestamp never decreases
+    /// and never exceeds log time.
     pub(crate) fn keys_used(&mut self, command: KeysUsed) -> Applied {
         for KeyUse { key, at, region, service } in command.uses.into_iter().take(limits::KEY_USES_PER_COMMAND) {
             let Some(uid) = self.identities.access_keys.get(&key).map(|key| key.uid) else { continue };

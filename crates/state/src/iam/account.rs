@@ -1,10 +1,10 @@
-//! Accounts beside the one that the cluster was started with: tenants, each with a root of its own.
+//! Tenant accounts: additional accounts, each with its own root user.
 //!
-//! The first account stands in [`crate::Cluster`] and never ends. The command that closes an account takes all its
-//! credentials out of force: its keys and certificates are still there and stand for no principal. `apply` answers
-//! Conflict to every command that was decided before, also to commands of other accounts on what belongs to it. The
-//! data stays until the window ends, and then goes in steps (`account/purge.rs`). The id is never given again, since
-//! policies of others may still name it.
+//! The first account is stored in [`crate::Cluster`] and cannot be closed. Closing an account disables all its
+//! credentials: its access keys and certificates still exist but no longer map to a principal. `apply` returns Conflict
+//! for every command that was authorized before the closure, including commands of other accounts on its resources. The
+//! data is kept until the recovery window expires, and is then purged in steps. The ID is never reused, because other
+//! accounts' policies may still refer to it.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -19,89 +19,81 @@ use crate::store::table::{Check, Stored, ensure};
 
 mod purge;
 
-/// An account of a tenant.
+/// A tenant account.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Account {
-    /// The record's number.
+    /// The unique number of the state record.
     pub uid: u64,
-    /// The account's id.
     pub id: AccountId,
-    /// Name that operators gave the account.
+    /// The operator-assigned name.
     pub name: Arc<str>,
-    /// Time when the account was made.
     pub created: Timestamp,
-    /// The account's stage of life.
     pub state: AccountState,
-    /// Log index of the last change, or of the last loss of a credential of its root.
+    /// Log index of the last change, or of the last revocation of a root credential.
     pub changed_at: u64,
 }
 
-/// Stages in the life of an account.
+/// The lifecycle state of an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccountState {
-    /// In use.
     Open,
-    /// Closed: no principal of the account is let in, and its data stays.
+    /// None of the account's principals can authenticate, but its data is kept.
     Closed {
-        /// The end of the window in which it can be opened again.
+        /// The end of the recovery window, during which the account can be reopened.
         ends: Timestamp,
     },
-    /// The window has ended, and the account's data is being removed.
+    /// The recovery window has expired, and the account's data is being deleted.
     Purging,
-    /// All data is gone. The id stays taken.
+    /// All data has been deleted. The ID stays reserved.
     Purged,
 }
 
-/// A change of an account.
+/// A command that creates, closes or reopens an account.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ChangeAccount {
-    /// The account.
     pub account: AccountId,
-    /// The change.
     pub change: AccountChange,
 }
 
-/// Changes of an account.
 #[derive(Clone, PartialEq, Eq)]
 pub enum AccountChange {
-    /// Makes the account.
     Create(NewAccount),
-    /// Closes the account: all its credentials are refused from then on.
+    /// Closes the account, which disables all its credentials.
     Close {
-        /// Days in which the account can be opened again.
+        /// Length of the recovery window.
         window_days: u32,
     },
-    /// Opens the account again, with all that it had when it was closed.
+    /// Reopens the account with everything it had when it was closed.
     Reopen,
 }
 
-/// A new account, with the credentials of its root.
+/// A new account and its root credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewAccount {
-    /// Name that operators gave the account.
+    /// The operator-assigned name.
     pub name: Arc<str>,
-    /// The root access key's public half; one that is taken means Conflict.
+    /// The root access key ID. The command fails with Conflict if it is already in use.
     pub access_key_id: AccessKeyId,
-    /// The root access key's secret half, sealed.
+    /// The root secret access key, encrypted.
     pub access_key_secret: Arc<[u8]>,
     /// The URI SAN of the root client certificate, if one is ever issued.
     pub root_certificate_uri: Arc<str>,
 }
 
-/// Removes more of the data of an account that was closed.
+/// A command that deletes the next batch of a closed account's data.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PurgeAccount {
-    /// The account; one that was opened again stays as it is.
+    /// The command has no effect if this account was reopened.
     pub account: AccountId,
-    /// The time that a quorum of the nodes agreed on when this was proposed. Only windows that end before it have
-    /// ended.
+    /// The time that a quorum agreed on when the command was proposed. Only recovery windows that end by then count as
+    /// expired.
     pub not_after: Timestamp,
 }
 
 debug_as_name!(Account, NewAccount, PurgeAccount);
 
 impl AccountChange {
-    /// The operation's name, for logs and metrics.
+    /// Returns the operation name for logs and metrics.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Create(_) => "CreateAccount",
@@ -124,7 +116,7 @@ impl std::fmt::Debug for ChangeAccount {
 }
 
 impl Account {
-    /// The end of the window in which a closed account can be opened again.
+    /// Returns the end of the recovery window if the account is closed.
     pub const fn ends(&self) -> Option<Timestamp> {
         match self.state {
             AccountState::Closed { ends } => Some(ends),
@@ -134,18 +126,18 @@ impl Account {
 }
 
 impl State {
-    /// The tenant's account of that id. The account that the cluster was started with is not a tenant's.
+    /// Returns the tenant account with this ID. The cluster's first account is not a tenant account.
     pub fn account(&self, id: &AccountId) -> Option<&Arc<Account>> {
         self.accounts.get(id)
     }
 
-    /// The accounts of tenants behind an id, in the order of their ids.
+    /// Iterates over the tenant accounts with IDs greater than `after`, in ID order.
     pub fn accounts_after(&self, after: Option<&AccountId>) -> impl Iterator<Item = &Arc<Account>> {
         let range = (after.map_or(Bound::Unbounded, |id| Bound::Excluded(*id)), Bound::Unbounded);
         self.accounts.range(range).map(|(_, account)| account)
     }
 
-    /// Returns whether the account is the one that the cluster was started with. Only this account administers the
+    /// Returns whether the account was created when the cluster was bootstrapped. Only this account administers the
     /// cluster.
     pub fn is_first_account(&self, id: AccountId) -> bool {
         self.cluster.as_ref().is_some_and(|cluster| cluster.account == id)
@@ -163,13 +155,13 @@ impl State {
         self.is_first_account(id) || self.accounts.get(&id).is_some_and(has_things)
     }
 
-    /// Returns whether an account is open and has not changed since that index.
+    /// Returns whether an account is open and has not changed since `index`.
     pub(crate) fn account_unchanged_since(&self, id: AccountId, index: u64) -> bool {
         self.is_open(id) && self.accounts.get(&id).is_none_or(|account| account.changed_at <= index)
     }
 
-    /// Returns whether the account that a command concerns is open. Commands of the cluster itself pass for closed
-    /// accounts too: their keys are sealed anew, and the secrets and keys that they have deleted are removed.
+    /// Returns whether the account that a command affects is open. The cluster's own commands also apply to closed
+    /// accounts, whose keys must still be re-encrypted and whose deleted secrets and keys must still be purged.
     pub(crate) fn owner_is_open(&self, principal: &Principal, command: &Command) -> bool {
         if *principal == Principal::System {
             return true;
@@ -184,7 +176,7 @@ impl State {
         owner.is_none_or(|owner| self.is_open(owner))
     }
 
-    /// Notes that the root of an account has lost a credential.
+    /// Records that a root credential of the account was revoked, so that commands authorized earlier conflict.
     pub(crate) fn outdate_root(&mut self, index: u64, id: AccountId) {
         match (&mut self.cluster, self.accounts.get(&id)) {
             (Some(cluster), _) if cluster.account == id => Arc::make_mut(cluster).root_changed_at = index,
@@ -217,7 +209,7 @@ impl State {
         Ok(Applied::AccountChanged)
     }
 
-    /// The account, if it can be changed.
+    /// Returns the tenant account to modify. Fails for the first account and for unknown IDs.
     fn changeable(&self, id: AccountId) -> Result<&Arc<Account>, ApiError> {
         if self.is_first_account(id) {
             return Err(ApiError::new(ErrorCode::InvalidRequest, FIRST_ACCOUNT));
@@ -238,7 +230,7 @@ impl State {
             return Err(ApiError::new(ErrorCode::ResourceExists, CERTIFICATE_IS_BOUND).into());
         }
         if self.access_key(&access_key_id).is_some() {
-            // The proposer draws another one.
+            // The proposer retries with a new access key ID.
             return Err(Refusal::Conflict);
         }
         let (uid, created) = (self.draw_uid(), self.time);

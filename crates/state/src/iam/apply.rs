@@ -1,7 +1,7 @@
-//! Changes of identities.
+//! Applies IAM changes.
 //!
-//! What a change is about has been there and as the proposer saw it when this begins: `apply` has held it against
-//! `decided_at`. Each change first decides, then puts new records in the places of the old ones.
+//! `apply` has already checked against `decided_at` that the affected identities exist and are as the proposer saw
+//! them. Each change validates first, and only then replaces records.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use crate::state::State;
 type Performed = Result<(), Refusal>;
 
 impl State {
-    /// Changes identities at a log index.
+    /// Applies an IAM change at the log index `index`.
     pub(crate) fn change_identity(&mut self, index: u64, command: ChangeIdentity) -> Outcome {
         let ChangeIdentity { account, change } = command;
         let mut version = None;
@@ -429,7 +429,7 @@ impl State {
 
     fn create_access_key(&mut self, index: u64, owner: Owner, id: AccessKeyId, secret: Arc<[u8]>) -> Performed {
         if self.access_key(&id).is_some() {
-            // The proposer draws another one.
+            // The proposer retries with a new ID.
             return Err(Refusal::Conflict);
         }
         if self.access_keys_of(&owner).count() >= limits::ACCESS_KEYS_PER_USER {
@@ -482,10 +482,10 @@ impl State {
         Ok(())
     }
 
-    /// Returns whether the places for certificates are taken: those of all accounts, or those of a tenant.
+    /// Returns `true` if the cluster-wide or per-tenant limit on certificate bindings is reached.
     fn has_no_place_for_a_binding(&self, account: AccountId, spares_roots: bool) -> bool {
         let index = &self.identities.index.bindings;
-        // An account begins with a certificate of its root, and there can be as many accounts as places.
+        // Every account starts with a root certificate, and there can be as many accounts as the limit allows bindings.
         let spared = if spares_roots { index.count() } else { 0 };
         let bound = self.identities.bindings.len().saturating_sub(spared);
         if self.is_first_account(account) {
@@ -505,10 +505,11 @@ impl State {
         Ok(())
     }
 
-    /// Ends the sessions of a user or a role.
+    /// Revokes all sessions of a user or role.
     ///
     /// # Correctness
-    /// What counts is on which state a session was begun, and no clock: no node can have begun one on this state yet.
+    /// Revocation compares the log index of the state on which a session was issued, not clocks. No node can have
+    /// issued a session on this state yet.
     fn revoke_sessions(&mut self, index: u64, of: &UniqueId) -> Performed {
         match of.kind() {
             IdentityKind::User => {
@@ -522,8 +523,8 @@ impl State {
         }
     }
 
-    /// Counts the loss of a credential as a change of its owner: the credential may have let in a request that is under
-    /// way.
+    /// Marks the owner as changed when it loses a credential, because that credential may have authenticated a request
+    /// that is still in flight.
     fn outdate_owner(&mut self, index: u64, owner: &Owner) {
         match owner {
             Owner::Root(account) => self.outdate_root(index, *account),
@@ -547,7 +548,7 @@ impl State {
         Ok(())
     }
 
-    /// Gives a user, a group or a role that is there other policies.
+    /// Replaces the policies of an existing user, group or role.
     fn set_permissions(&mut self, index: u64, id: &UniqueId, permissions: Permissions) {
         if let Some(user) = self.user(id) {
             let next = User { permissions, changed_at: index, ..user.as_ref().clone() };
@@ -561,7 +562,8 @@ impl State {
         }
     }
 
-    /// Refuses an id that is taken or of another kind, a name that is taken, and one more than there may be.
+    /// Checks that the ID is unused and of the right kind, that the name is available, and that the quota allows
+    /// another identity.
     fn must_be_new(&self, account: AccountId, id: UniqueId, kind: IdentityKind, folded: &Arc<str>) -> Performed {
         let identities = &self.identities;
         let is_taken = identities.users.contains_key(&id)
@@ -581,7 +583,7 @@ impl State {
         if self.identity_count(account, kind) >= most { Err(refusal.into()) } else { Ok(()) }
     }
 
-    /// Refuses a name that another one of the kind has.
+    /// Checks that no other identity of the same kind has the name.
     fn must_be_free(&self, account: AccountId, id: UniqueId, folded: &Arc<str>) -> Performed {
         match self.named(account, id.kind(), folded) {
             Some(known) if *known != id => Err(IdentityRefusal::EntityAlreadyExists.into()),
@@ -589,7 +591,7 @@ impl State {
         }
     }
 
-    /// Refuses to delete an identity that still has policies or certificates.
+    /// Checks that an identity has no policies or certificate bindings left, so that it can be deleted.
     fn must_have_nothing(&self, id: &UniqueId, permissions: &Permissions) -> Performed {
         if !permissions.attached.is_empty() {
             return Err(IdentityRefusal::MustDetachPolicies.into());

@@ -1,11 +1,12 @@
-//! Managed policies that are always there. The first ones have the names and the meaning of AWS's.
+//! Built-in managed policies. Those that AWS also has keep AWS's names and meaning.
 //!
-//! What an account pays for, or how it is organised, has no service here, so `AdministratorAccess` is all there is.
+//! There are no billing or organization services here, so `AdministratorAccess` covers everything.
 //!
 //! The documents are generated from the tiers of [`Action`], and only `AdministratorAccess` has a wildcard action.
 //!
 //! Their text may differ between the releases in one cluster. That is safe because the state stores only a policy's
-//! name, and `apply` only asks whether a policy has conditions on the tags of secrets or keys. None may ever have one.
+//! name, and `apply` only asks whether a policy has conditions on the tags of secrets or keys. A built-in policy must
+//! never have such a condition.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,17 +16,16 @@ use policy::{Action, Kind, Policy, Scope, Tier};
 
 macro_rules! built_in {
     ($($variant:ident, $description:literal, $statements:expr;)+) => {
-        /// A managed policy that is always there.
+        /// A managed policy that is built into the binary.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum BuiltInPolicy {
             $(#[doc = $description] $variant,)+
         }
 
         impl BuiltInPolicy {
-            /// All of them, in the order of their names.
+            /// All built-in policies, sorted by name.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)+];
 
-            /// The name.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => stringify!($variant),)+ }
             }
@@ -35,7 +35,6 @@ macro_rules! built_in {
                 match self { $(Self::$variant => concat!("arn:aws:iam::aws:policy/", stringify!($variant)),)+ }
             }
 
-            /// The description.
             pub const fn description(self) -> &'static str {
                 match self { $(Self::$variant => $description,)+ }
             }
@@ -104,7 +103,6 @@ built_in! {
     );
 }
 
-/// A statement of a built-in policy.
 struct Statement {
     sid: Option<&'static str>,
     effect: &'static str,
@@ -118,7 +116,7 @@ impl Statement {
         Self { sid: None, effect: "Allow", actions: actions.into_iter().collect(), resource: "*", scope: None }
     }
 
-    /// The JSON text, with one action per line so that a diff shows each grant.
+    /// Returns the JSON text, with one action per line so that a diff shows each grant.
     fn text(&self) -> String {
         let actions: Vec<_> = self.actions.iter().map(|action| format!("                \"{action}\"")).collect();
         let mut fields = Vec::from_iter(self.sid.map(|sid| format!(r#""Sid": "{sid}""#)));
@@ -147,7 +145,7 @@ fn up_to(tier: Tier, services: &[&str], named: &[&'static str]) -> Vec<Statement
     [whole].into_iter().chain(scoped).collect()
 }
 
-/// The documents, in their order.
+/// The policy documents, indexed by variant.
 static TEXTS: LazyLock<Vec<String>> = LazyLock::new(|| {
     let text = |policy: &BuiltInPolicy| {
         let statements: Vec<_> = policy.statements().iter().map(Statement::text).collect();
@@ -156,37 +154,33 @@ static TEXTS: LazyLock<Vec<String>> = LazyLock::new(|| {
     BuiltInPolicy::ALL.iter().map(text).collect()
 });
 
-/// The parsed documents, in their order.
+/// The parsed policies, indexed by variant.
 static POLICIES: LazyLock<Vec<Arc<Policy>>> = LazyLock::new(|| {
     let parsed = BuiltInPolicy::ALL.iter().filter_map(|policy| Policy::parse(policy.text(), Kind::Identity).ok());
     parsed.map(Arc::new).collect()
 });
 
 impl BuiltInPolicy {
-    /// The beginning of the ARNs of all built-in policies.
+    /// The common prefix of the ARNs of built-in policies.
     pub(super) const ARN_PREFIX: &'static str = "arn:aws:iam::aws:policy/";
 
-    /// The policy of that name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.iter().find(|policy| policy.name() == name).copied()
     }
 
-    /// The policy id, in the form of a unique id.
+    /// Returns the policy ID, in the format of an IAM unique ID.
     pub fn id(self) -> String {
         let letters = self.name().bytes().filter(u8::is_ascii_alphanumeric).chain([b'X'].into_iter().cycle());
         let letters = letters.take(17).map(|letter| char::from(letter.to_ascii_uppercase()));
         "ANPA".chars().chain(letters).collect()
     }
 
-    /// The document.
+    /// Returns the JSON document.
     pub fn text(self) -> &'static str {
         &TEXTS[self as usize]
     }
 
-    /// The parsed policy.
-    ///
-    /// # Panics
-    /// Never: a test reads every document.
+    /// Returns the parsed policy. This cannot panic, because a test parses every document.
     pub fn policy(self) -> &'static Arc<Policy> {
         &POLICIES[self as usize]
     }

@@ -1,4 +1,4 @@
-//! Client certificates and the principals that they authenticate.
+//! Bindings from client certificate names to the principals that they authenticate.
 
 use std::sync::Arc;
 
@@ -10,16 +10,15 @@ use crate::store::table::{Check, Stored, ensure};
 /// A name in a client certificate, compared byte for byte.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum CertificateName {
-    /// A URI among the subject's alternative names, such as a SPIFFE id.
+    /// A URI subject alternative name (SAN), such as a SPIFFE ID.
     Uri(Arc<str>),
-    /// A DNS name among them, in lower case.
+    /// A DNS SAN, in lower case.
     Dns(Arc<str>),
-    /// The subject itself, in the form of RFC 4514.
+    /// The subject's distinguished name, in RFC 4514 form.
     Subject(Arc<str>),
 }
 
 impl CertificateName {
-    /// The name.
     pub fn text(&self) -> &Arc<str> {
         match self {
             Self::Uri(text) | Self::Dns(text) | Self::Subject(text) => text,
@@ -30,21 +29,18 @@ impl CertificateName {
 /// The principal that a certificate authenticates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Holder {
-    /// The account itself.
+    /// The account's root user.
     Root(AccountId),
-    /// A user.
     User(UniqueId),
-    /// A role, in a session.
+    /// A role session.
     Role {
-        /// The role.
         role: UniqueId,
-        /// Name of the session.
         session: SessionName,
     },
 }
 
 impl Holder {
-    /// The user or the role.
+    /// Returns the ID of the user or role, or `None` for root.
     pub const fn id(&self) -> Option<UniqueId> {
         match self {
             Self::Root(_) => None,
@@ -53,34 +49,30 @@ impl Holder {
     }
 }
 
-/// A name in client certificates, and the principal that it authenticates.
+/// Maps a client certificate name to the principal that it authenticates.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Binding {
-    /// The record's number.
     pub uid: u64,
-    /// The name; it is bound once.
+    /// A name can have only one binding.
     pub name: CertificateName,
-    /// The principal that the name authenticates.
     pub holder: Holder,
-    /// The SHA-256 digest of the only CA whose certificates count, in DER; absent if all do that the node trusts.
+    /// The SHA-256 digest of the DER certificate of the only CA that is accepted for this name. `None` accepts every CA
+    /// that the node trusts.
     pub pinned_ca: Option<[u8; 32]>,
-    /// Time when the binding was made.
     pub created: Timestamp,
-    /// Log index of the last change.
+    /// The log index of the last change.
     pub changed_at: u64,
 }
 
-/// A name to be bound.
+/// A binding to create.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewBinding {
-    /// The name.
     pub name: CertificateName,
-    /// The principal that the name is to authenticate.
     pub holder: Holder,
     /// See [`Binding::pinned_ca`].
     pub pinned_ca: Option<[u8; 32]>,
-    /// True if the first certificate of each account takes none of the places. It takes one in commands of the first
-    /// release, which must come to the same result again.
+    /// True if the first certificate of each account is exempt from the binding quota. False in commands written by the
+    /// first release, which must replay with the same result.
     pub spares_roots: bool,
 }
 

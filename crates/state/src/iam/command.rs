@@ -1,5 +1,7 @@
-//! Changes of identities. They name identities by ids, which the proposer has resolved. An id that is gone by now, or
-//! whose identity has changed since, means Conflict.
+//! Commands that change IAM identities.
+//!
+//! They refer to identities by ID, as resolved by the proposer. A command fails with `Conflict` if an identity has
+//! since been deleted or changed.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,290 +14,228 @@ use super::mfa::{MfaChange, NewMfaDevice};
 use super::oidc_provider::{ProviderFacts, TokenReview};
 use super::permissions::PolicyRef;
 
-/// A change of an identity.
+/// Applies one IAM change in an account.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ChangeIdentity {
-    /// The account of the request.
     pub account: AccountId,
-    /// The change.
     pub change: IdentityChange,
 }
 
-/// A change of an identity.
 #[derive(Clone, PartialEq, Eq)]
 pub enum IdentityChange {
-    /// CreateUser.
     CreateUser(NewUser),
-    /// UpdateUser: another name, another path, or both.
+    /// Changes a user's name, path or both.
     UpdateUser {
-        /// The user.
         user: UniqueId,
-        /// The new name.
         name: Option<UserName>,
-        /// The new path.
         path: Option<IamPath>,
     },
-    /// DeleteUser.
     DeleteUser(UniqueId),
-    /// CreateGroup.
     CreateGroup(NewGroup),
-    /// UpdateGroup: another name, another path, or both.
+    /// Changes a group's name, path or both.
     UpdateGroup {
-        /// The group.
         group: UniqueId,
-        /// The new name.
         name: Option<GroupName>,
-        /// The new path.
         path: Option<IamPath>,
     },
-    /// DeleteGroup.
     DeleteGroup(UniqueId),
-    /// AddUserToGroup. A user that is in the group stays there.
+    /// Succeeds without effect if the user is already a member.
     AddUserToGroup {
-        /// The user.
         user: UniqueId,
-        /// The group.
         group: UniqueId,
     },
-    /// RemoveUserFromGroup. A user that is not in the group stays out.
+    /// Succeeds without effect if the user is not a member.
     RemoveUserFromGroup {
-        /// The user.
         user: UniqueId,
-        /// The group.
         group: UniqueId,
     },
-    /// CreateRole.
     CreateRole(NewRole),
-    /// UpdateRole, or UpdateRoleDescription. What is absent stays.
+    /// `UpdateRole` or `UpdateRoleDescription`. Fields that are `None` are left unchanged.
     UpdateRole {
-        /// The role.
         role: UniqueId,
-        /// The description; empty to remove it.
+        /// An empty string removes the description.
         description: Option<Arc<str>>,
-        /// Longest session, in seconds.
+        /// The maximum session duration.
         max_session_secs: Option<u32>,
     },
-    /// UpdateAssumeRolePolicy.
+    /// `UpdateAssumeRolePolicy`.
     UpdateTrustPolicy {
-        /// The role.
         role: UniqueId,
-        /// The trust policy, which says who may assume the role.
+        /// The trust policy, which controls who may assume the role.
         document: Arc<str>,
     },
-    /// DeleteRole.
     DeleteRole(UniqueId),
-    /// CreatePolicy.
     CreatePolicy(NewPolicy),
-    /// DeletePolicy.
     DeletePolicy(UniqueId),
-    /// CreatePolicyVersion.
     CreatePolicyVersion {
-        /// The policy.
         policy: UniqueId,
-        /// The policy's text in that version.
         document: Arc<str>,
-        /// True if the version comes into force.
+        /// True to make this the default version.
         set_default: bool,
     },
-    /// DeletePolicyVersion.
     DeletePolicyVersion {
-        /// The policy.
         policy: UniqueId,
-        /// The version.
         version: u32,
     },
-    /// SetDefaultPolicyVersion.
     SetDefaultPolicyVersion {
-        /// The policy.
         policy: UniqueId,
-        /// The version.
         version: u32,
     },
-    /// PutUserPolicy, PutGroupPolicy, PutRolePolicy.
+    /// `PutUserPolicy`, `PutGroupPolicy` or `PutRolePolicy`.
     PutInlinePolicy {
         /// The user, group or role.
         of: UniqueId,
-        /// The policy's name.
         name: PolicyName,
-        /// The policy's text.
         document: Arc<str>,
     },
-    /// DeleteUserPolicy, DeleteGroupPolicy, DeleteRolePolicy.
+    /// `DeleteUserPolicy`, `DeleteGroupPolicy` or `DeleteRolePolicy`.
     DeleteInlinePolicy {
         /// The user, group or role.
         of: UniqueId,
-        /// The policy's name.
         name: PolicyName,
     },
-    /// AttachUserPolicy, AttachGroupPolicy, AttachRolePolicy. One that is attached stays so.
+    /// `AttachUserPolicy`, `AttachGroupPolicy` or `AttachRolePolicy`. Succeeds without effect if the policy is already
+    /// attached.
     AttachPolicy {
         /// The user, group or role.
         to: UniqueId,
-        /// The policy.
         policy: PolicyRef,
     },
-    /// DetachUserPolicy, DetachGroupPolicy, DetachRolePolicy.
+    /// `DetachUserPolicy`, `DetachGroupPolicy` or `DetachRolePolicy`.
     DetachPolicy {
         /// The user, group or role.
         from: UniqueId,
-        /// The policy.
         policy: PolicyRef,
     },
-    /// PutUserPermissionsBoundary, PutRolePermissionsBoundary.
+    /// `PutUserPermissionsBoundary` or `PutRolePermissionsBoundary`.
     SetBoundary {
         /// The user or role.
         of: UniqueId,
-        /// The policy.
         policy: PolicyRef,
     },
-    /// DeleteUserPermissionsBoundary, DeleteRolePermissionsBoundary.
+    /// `DeleteUserPermissionsBoundary` or `DeleteRolePermissionsBoundary`.
     DeleteBoundary(UniqueId),
-    /// TagUser, TagRole, TagPolicy.
+    /// `TagUser`, `TagRole` or `TagPolicy`.
     Tag {
-        /// The tagged identity.
         of: UniqueId,
-        /// Each key once, ignoring case.
+        /// Tag keys are unique, ignoring case.
         tags: Vec<Tag>,
     },
-    /// UntagUser, UntagRole, UntagPolicy; keys that are not there do not count.
+    /// `UntagUser`, `UntagRole` or `UntagPolicy`. Unknown tag keys are ignored.
     Untag {
-        /// The tagged identity.
         of: UniqueId,
-        /// Compared ignoring case.
+        /// Compared case-insensitively.
         keys: Vec<Arc<str>>,
     },
-    /// CreateAccessKey.
     CreateAccessKey {
-        /// The owner of the key.
         owner: Owner,
-        /// The public half; taken means Conflict.
+        /// The command fails with `Conflict` if this ID is already in use.
         id: AccessKeyId,
-        /// The secret half, a barrier record.
+        /// The secret access key, encrypted under the encryption barrier.
         secret: Arc<[u8]>,
     },
-    /// UpdateAccessKey.
     UpdateAccessKey {
-        /// The key.
         id: AccessKeyId,
-        /// True if the key authenticates its owner.
         active: bool,
     },
-    /// DeleteAccessKey.
     DeleteAccessKey(AccessKeyId),
-    /// Binds a name in client certificates.
+    /// Binds a client certificate name to a principal.
     BindCertificate(NewBinding),
-    /// Ends the binding of a name in client certificates.
+    /// Removes the binding of a client certificate name.
     UnbindCertificate(CertificateName),
-    /// Ends all sessions of a user or a role that were begun on an older state.
+    /// Revokes all sessions of a user or role that were issued before this command.
     RevokeSessions(UniqueId),
-    /// CreateVirtualMFADevice.
+    /// `CreateVirtualMFADevice`.
     CreateMfaDevice(NewMfaDevice),
-    /// DeleteVirtualMFADevice.
+    /// `DeleteVirtualMFADevice`.
     DeleteMfaDevice(Arc<str>),
-    /// Another change of an MFA device, or a code that it has shown.
+    /// Enables, deactivates or resynchronizes an MFA device, or records a code attempt.
     ChangeMfaDevice {
-        /// The device.
         serial: Arc<str>,
-        /// The change.
         change: MfaChange,
     },
-    /// TagMFADevice and UntagMFADevice.
+    /// `TagMFADevice` or `UntagMFADevice`.
     TagMfaDevice {
-        /// The device.
         serial: Arc<str>,
-        /// All tags that it is to have.
+        /// The complete new set of tags.
         tags: Vec<Tag>,
     },
-    /// CreateOpenIDConnectProvider.
+    /// `CreateOpenIDConnectProvider`.
     CreateOidcProvider(ProviderFacts),
-    /// Another change of an identity provider. Its other facts come along.
+    /// Replaces an identity provider's configuration. The unchanged settings must be included.
     ChangeOidcProvider(ProviderFacts),
-    /// DeleteOpenIDConnectProvider, by ARN.
+    /// `DeleteOpenIDConnectProvider`, by ARN.
     DeleteOidcProvider(Arc<str>),
-    /// Has an API server review the tokens of an identity provider.
+    /// Configures the Kubernetes API server that reviews an identity provider's tokens.
     ReviewTokens {
-        /// ARN of the provider.
+        /// The provider's ARN.
         provider: Arc<str>,
-        /// The server; absent to have the tokens reviewed no more.
+        /// `None` disables token review.
         review: Option<TokenReview>,
     },
 }
 
-/// A new user.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewUser {
-    /// Drawn by the proposer; taken means Conflict.
+    /// Generated by the proposer. The command fails with `Conflict` if it is already in use.
     pub id: UniqueId,
-    /// The name.
     pub name: UserName,
-    /// The path.
     pub path: IamPath,
-    /// The boundary, which limits what its policies can allow.
+    /// The permissions boundary.
     pub boundary: Option<PolicyRef>,
-    /// Each key once, ignoring case.
+    /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
 }
 
-/// A new group.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewGroup {
-    /// Drawn by the proposer; taken means Conflict.
+    /// Generated by the proposer. The command fails with `Conflict` if it is already in use.
     pub id: UniqueId,
-    /// The name.
     pub name: GroupName,
-    /// The path.
     pub path: IamPath,
 }
 
-/// A new role.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewRole {
-    /// Drawn by the proposer; taken means Conflict.
+    /// Generated by the proposer. The command fails with `Conflict` if it is already in use.
     pub id: UniqueId,
-    /// The name.
     pub name: RoleName,
-    /// The path.
     pub path: IamPath,
-    /// The trust policy, which says who may assume the role.
+    /// The trust policy, which controls who may assume the role.
     pub trust: Arc<str>,
-    /// The description.
     pub description: Option<Arc<str>>,
-    /// Longest session, in seconds.
+    /// The maximum session duration.
     pub max_session_secs: u32,
-    /// The boundary, which limits what its policies can allow.
+    /// The permissions boundary.
     pub boundary: Option<PolicyRef>,
-    /// Each key once, ignoring case.
+    /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
 }
 
-/// A new managed policy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewPolicy {
-    /// Drawn by the proposer; taken means Conflict.
+    /// Generated by the proposer. The command fails with `Conflict` if it is already in use.
     pub id: UniqueId,
-    /// The name.
     pub name: PolicyName,
-    /// The path.
     pub path: IamPath,
-    /// The description.
     pub description: Option<Arc<str>>,
-    /// The text of the first version.
+    /// The document of the first version.
     pub document: Arc<str>,
-    /// Each key once, ignoring case.
+    /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
 }
 
-/// The result of a change of an identity.
+/// The result of an IAM change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IdentityApplied {
-    /// Log time of the change: CreateDate of a new identity.
+    /// The log time of the change, which is the `CreateDate` of a new identity.
     pub at: Timestamp,
-    /// The number of the version that a managed policy has got.
+    /// The number of the managed policy version that was created, if any.
     pub version: Option<u32>,
 }
 
 impl IdentityChange {
-    /// The kind's name, for logs and metrics.
+    /// Returns the operation name for logs and metrics.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::CreateUser(_) => "CreateUser",

@@ -30,7 +30,6 @@ macro_rules! listed_enum {
         }
 
         impl $name {
-            /// All variants.
             pub const ALL: &[Self] = &[$(Self::$variant),+];
         }
     };
@@ -99,7 +98,7 @@ listed_enum! {
 }
 
 impl CredentialKind {
-    /// The kinds that this one can be derived from. Stored credentials have none.
+    /// Returns the kinds that this one can be derived from. Stored credentials have none.
     pub const fn sources(self) -> &'static [Self] {
         match self {
             Self::AccessKey | Self::Password | Self::Certificate | Self::MfaDevice | Self::WebIdentityToken => &[],
@@ -147,7 +146,7 @@ impl CredentialKind {
 }
 
 impl Revocation {
-    /// The kinds that this revocation acts on directly.
+    /// Returns the kinds that this revocation acts on directly.
     pub const fn targets(self) -> &'static [CredentialKind] {
         use CredentialKind as Kind;
         match self {

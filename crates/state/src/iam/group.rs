@@ -1,4 +1,4 @@
-//! Groups: policies that several users have.
+//! IAM groups, which share policies between users.
 
 use types::{AccountId, GroupName, IamPath, IdentityKind, Timestamp, UniqueId};
 
@@ -6,24 +6,20 @@ use super::permissions::Permissions;
 use crate::state::State;
 use crate::store::table::{Check, Stored};
 
-/// A group. Its members know that they are in it.
+/// An IAM group. Membership is stored in each user's record.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Group {
-    /// The record's number.
     pub uid: u64,
-    /// The account.
     pub account: AccountId,
-    /// The group's id, which is never given to another.
+    /// Never reused.
     pub id: UniqueId,
-    /// The group's path.
     pub path: IamPath,
-    /// Unique in the account, also ignoring case.
+    /// Unique within the account, ignoring case.
     pub name: GroupName,
-    /// Time when the group was made.
     pub created: Timestamp,
-    /// Policies that the group gives its members.
+    /// The policies that apply to the group's members.
     pub permissions: Permissions,
-    /// Log index of the last change.
+    /// The log index of the last change.
     pub changed_at: u64,
 }
 

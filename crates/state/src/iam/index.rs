@@ -1,7 +1,7 @@
-//! The indexes of identities beside their ids. They are made of the records and kept nowhere else.
+//! Secondary indexes of identities. They are derived from the records and not persisted.
 //!
-//! All of them begin with an account, or with a thing of one account. So no request and no command walks through what
-//! other accounts have.
+//! Every index key starts with an account, or with an object that belongs to one account, so no request or command
+//! scans the data of other accounts.
 
 use std::sync::Arc;
 
@@ -20,36 +20,36 @@ use super::user::User;
 use crate::state::State;
 use crate::store::multimap::Lists;
 
-/// Names in lower case, and the ids that they stand for.
+/// Maps lower-case names to IDs.
 pub(crate) type Names = OrdMap<Arc<str>, UniqueId>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct IdentityIndex {
-    /// Of each kind of an account.
+    /// Names by account and identity kind.
     pub(super) names: OrdMap<(AccountId, IdentityKind), Names>,
-    /// Groups with the names of their users, in lower case.
+    /// The lower-case names of each group's users.
     pub(super) members: Lists<UniqueId, Arc<str>>,
-    /// The identities of an account to which a managed policy is attached. A built-in one may be attached in every
-    /// account.
+    /// The identities that each managed policy is attached to. Keyed by account as well, because a built-in policy can
+    /// be attached in any account.
     pub(super) attached: Lists<(PolicyRef, AccountId), UniqueId>,
-    /// The identities of an account that a managed policy bounds.
+    /// The identities that use each managed policy as their permissions boundary, by account.
     pub(super) bounded: Lists<(PolicyRef, AccountId), UniqueId>,
-    /// Number of versions of all managed policies of an account.
+    /// The total number of managed policy versions in each account.
     pub(super) policy_versions: OrdMap<AccountId, usize>,
     pub(super) keys: Lists<Owner, AccessKeyId>,
-    /// Certificates that are bound in an account.
+    /// The bound certificate names of each account.
     pub(super) bindings: Lists<AccountId, CertificateName>,
-    /// Certificates of a user or a role; those of root have no id.
+    /// The bound certificate names of each user or role. The ID is `None` for root.
     pub(super) bindings_of: Lists<(AccountId, Option<UniqueId>), CertificateName>,
-    /// Serial numbers of an account's MFA devices.
+    /// The serial numbers of each account's MFA devices.
     pub(super) mfa_devices: Lists<AccountId, Arc<str>>,
-    /// Serial numbers of a user's MFA devices.
+    /// The serial numbers of each user's MFA devices.
     pub(super) mfa_devices_of: Lists<UniqueId, Arc<str>>,
-    /// ARNs of an account's identity providers.
+    /// The ARNs of each account's identity providers.
     pub(super) oidc_providers: Lists<AccountId, Arc<str>>,
 }
 
-/// The direction of a change of an index.
+/// Whether a record is added to an index or removed from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Entry {
     Comes,
@@ -57,7 +57,7 @@ pub(super) enum Entry {
 }
 
 impl IdentityIndex {
-    /// The index of a state's records.
+    /// Builds the index from the records in `state`.
     pub(crate) fn of(state: &State) -> Self {
         let mut index = Self::default();
         let identities = &state.identities;
@@ -111,7 +111,7 @@ impl IdentityIndex {
         change(&mut self.keys, key.owner, key.id.clone(), entry);
     }
 
-    /// `account` is that of the binding's holder.
+    /// `account` must be the account of the bound principal.
     pub(super) fn binding(&mut self, account: AccountId, binding: &Binding, entry: Entry) {
         change(&mut self.bindings, account, binding.name.clone(), entry);
         change(&mut self.bindings_of, (account, binding.holder.id()), binding.name.clone(), entry);

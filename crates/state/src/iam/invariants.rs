@@ -1,4 +1,4 @@
-//! Invariants of the identities of every state.
+//! Invariants of IAM identities.
 
 use types::{AccountId, IdentityKind, Timestamp, UniqueId};
 
@@ -12,14 +12,14 @@ use crate::store::table::{Check, ensure};
 type Checked = Result<(), BrokenInvariant>;
 
 impl State {
-    /// The account of each identity.
+    /// Returns the accounts that own identities, possibly with duplicates.
     pub(crate) fn owners_of_identities(&self) -> impl Iterator<Item = AccountId> {
         let devices = self.identities.mfa_devices.values().map(|device| device.account);
         let providers = self.identities.oidc_providers.values().map(|provider| provider.account);
         self.identities.index.names.keys().map(|(account, _)| *account).chain(devices).chain(providers)
     }
 
-    /// The index is what the records make of it, and no two records of a kind have one name.
+    /// Checks that the index matches the records, and that names are unique within each kind.
     pub(crate) fn invariant_identities_are_found(&self) -> Checked {
         let identities = &self.identities;
         let of_user = || RecordKey::single(RecordKind::User);
@@ -30,13 +30,12 @@ impl State {
         require(named == records, of_user, "or another identity has the name of a third")
     }
 
-    /// Checks what all identities have in common.
+    /// Checks the invariants that are common to all identities.
     pub(super) fn check_identity(&self, id: UniqueId, kind: IdentityKind, created: Timestamp) -> Check {
         ensure(id.kind() == kind, "has the id of another kind")?;
         ensure(created <= self.time, "is of the future")
     }
 
-    /// Checks the policies of an identity.
     pub(super) fn check_permissions(&self, permissions: &Permissions, boundary: Option<PolicyRef>) -> Check {
         let is_sorted = permissions.inline.is_sorted_by(|one, next| one.name < next.name);
         ensure(is_sorted, "has inline policies that are not sorted or not unique")?;

@@ -1,4 +1,4 @@
-//! Look-ups of identities.
+//! Identity lookups and listings.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -52,12 +52,11 @@ reads! {
 }
 
 impl State {
-    /// The one of a kind whose name is the same if case is ignored.
+    /// Looks up an identity by its lower-case name.
     pub(super) fn named(&self, account: AccountId, kind: IdentityKind, folded: &Arc<str>) -> Option<&UniqueId> {
         self.identities.index.names.get(&(account, kind))?.get(folded)
     }
 
-    /// Number of identities of a kind that an account has.
     pub fn identity_count(&self, account: AccountId, kind: IdentityKind) -> usize {
         self.identities.index.names.get(&(account, kind)).map_or(0, |names| names.len())
     }
@@ -73,7 +72,7 @@ impl State {
         names.into_iter().flatten().map(|(_, id)| id)
     }
 
-    /// The users of a group behind a name in lower case, in the order of names without regard to case.
+    /// Returns a group's users in case-insensitive name order, starting after the lower-case name `after`.
     pub fn members<'a>(
         &'a self,
         group: &'a Group,
@@ -83,7 +82,7 @@ impl State {
         names.filter_map(|name| self.user(self.named(group.account, IdentityKind::User, name)?))
     }
 
-    /// The identities of an account that a managed policy is attached to, behind an id, in the order of ids.
+    /// Returns the identities in `account` that `policy` is attached to, in ID order, starting after `after`.
     pub fn attached_to(
         &self,
         policy: PolicyRef,
@@ -93,7 +92,8 @@ impl State {
         self.identities.index.attached.after((policy, account), after).copied()
     }
 
-    /// The identities of an account that a managed policy bounds, behind an id, in the order of ids.
+    /// Returns the identities in `account` that use `policy` as their permissions boundary, in ID order, starting after
+    /// `after`.
     pub fn bounded_by(
         &self,
         policy: PolicyRef,
@@ -103,7 +103,7 @@ impl State {
         self.identities.index.bounded.after((policy, account), after).copied()
     }
 
-    /// The identities of both: those that a managed policy is attached to, and those that it bounds.
+    /// Returns the identities in `account` that use `policy`, either attached or as a permissions boundary.
     pub fn concerned_by(
         &self,
         policy: PolicyRef,
@@ -113,22 +113,22 @@ impl State {
         merged(self.attached_to(policy, account, after), self.bounded_by(policy, account, after))
     }
 
-    /// Number of identities of an account that a managed policy is attached to.
+    /// Counts the identities in `account` that `policy` is attached to.
     pub fn attachment_count(&self, policy: PolicyRef, account: AccountId) -> usize {
         self.identities.index.attached.len(&(policy, account))
     }
 
-    /// Number of identities of an account that a managed policy bounds.
+    /// Counts the identities in `account` that use `policy` as their permissions boundary.
     pub fn boundary_count(&self, policy: PolicyRef, account: AccountId) -> usize {
         self.identities.index.bounded.len(&(policy, account))
     }
 
-    /// Number of versions of all managed policies that an account has made.
+    /// Counts the versions of all customer managed policies in `account`.
     pub fn policy_version_count(&self, account: AccountId) -> usize {
         self.identities.index.policy_versions.get(&account).copied().unwrap_or_default()
     }
 
-    /// Attached and inline policies of a user, a group or a role.
+    /// Returns the attached and inline policies of a user, group or role.
     pub fn permissions(&self, id: &UniqueId) -> Option<&Permissions> {
         match id.kind() {
             IdentityKind::User => self.user(id).map(|user| &user.permissions),
@@ -138,23 +138,21 @@ impl State {
         }
     }
 
-    /// The access key of that id.
     pub fn access_key(&self, id: &AccessKeyId) -> Option<&Arc<AccessKey>> {
         self.identities.access_keys.get(id)
     }
 
-    /// The access keys of a user or of an account's root, in the order of their ids.
+    /// Returns the access keys of a user or of an account's root, in ID order.
     pub fn access_keys_of(&self, owner: &Owner) -> impl Iterator<Item = &Arc<AccessKey>> {
         self.identities.index.keys.after(*owner, None).filter_map(|id| self.access_key(id))
     }
 
-    /// The last use of an access key.
     pub fn last_use(&self, id: &AccessKeyId) -> Option<&Arc<LastUse>> {
         self.identities.last_uses.get(id)
     }
 
-    /// The principal that an access key authenticates; `None` if the owner is gone, or the account is closed. The
-    /// caller must check itself that the key is active.
+    /// Returns the principal that an access key authenticates, or `None` if the owner was deleted or the account is
+    /// closed. The caller must check that the key is active.
     pub fn principal_of_key(&self, key: &AccessKey) -> Option<Principal> {
         let principal = match key.owner {
             Owner::Root(account) => Some(Principal::Root(account)),
@@ -163,18 +161,17 @@ impl State {
         principal.filter(|principal| self.is_somebody(principal))
     }
 
-    /// The binding of a name in client certificates.
     pub fn binding(&self, name: &CertificateName) -> Option<&Arc<Binding>> {
         self.identities.bindings.get(name)
     }
 
-    /// All bindings behind a name: URIs, then DNS names, then subjects.
+    /// Returns the bindings of all accounts, starting after `after`: URIs first, then DNS names, then subjects.
     pub fn bindings(&self, after: Option<&CertificateName>) -> impl Iterator<Item = &Arc<Binding>> {
         let range = (after.map_or(Bound::Unbounded, |name| Bound::Excluded(name.clone())), Bound::Unbounded);
         self.identities.bindings.range(range).map(|(_, binding)| binding)
     }
 
-    /// The bindings of an account behind a name, in the order of names.
+    /// Returns an account's bindings in name order, starting after `after`.
     pub fn bindings_in(
         &self,
         account: AccountId,
@@ -183,19 +180,17 @@ impl State {
         self.identities.index.bindings.after(account, after).filter_map(|name| self.binding(name))
     }
 
-    /// The bindings of an account's root.
     pub fn root_bindings(&self, account: AccountId) -> impl Iterator<Item = &Arc<Binding>> {
         self.identities.index.bindings_of.after((account, None), None).filter_map(|name| self.binding(name))
     }
 
-    /// The bindings of a user or a role.
     pub fn bindings_of(&self, id: &UniqueId) -> impl Iterator<Item = &Arc<Binding>> {
         let held = self.account_of(id).map(|account| (account, Some(*id)));
         let names = held.into_iter().flat_map(|held| self.identities.index.bindings_of.after(held, None));
         names.filter_map(|name| self.binding(name))
     }
 
-    /// The account of a binding's holder; `None` if the holder is not there.
+    /// Returns the account of a bound principal, or `None` if the principal does not exist.
     pub(super) fn account_of_holder(&self, holder: &Holder) -> Option<AccountId> {
         match holder {
             Holder::Root(account) => Some(*account),
@@ -203,7 +198,6 @@ impl State {
         }
     }
 
-    /// The account of an identity that is there.
     fn account_of(&self, id: &UniqueId) -> Option<AccountId> {
         match id.kind() {
             IdentityKind::User => self.user(id).map(|user| user.account),
@@ -213,7 +207,7 @@ impl State {
         }
     }
 
-    /// The principal that a certificate authenticates; `None` if the holder is gone, or the account is closed.
+    /// Returns the principal that a certificate authenticates, or `None` if it was deleted or its account is closed.
     pub fn principal_of_binding(&self, binding: &Binding) -> Option<Principal> {
         let principal = match &binding.holder {
             Holder::Root(account) => Some(Principal::Root(*account)),
@@ -223,12 +217,11 @@ impl State {
         principal.filter(|principal| self.is_somebody(principal))
     }
 
-    /// Returns whether a principal is of an account that is open, or of none.
+    /// Returns `true` if the principal's account is open, or if it has no account.
     pub fn is_somebody(&self, principal: &Principal) -> bool {
         principal.account().is_none_or(|account| self.is_open(account))
     }
 
-    /// The role of that ARN.
     pub fn role_of_arn(&self, arn: &str) -> Option<&Arc<Role>> {
         let (account, tail) = of_iam(arn)?;
         let (path, name) = path_and_name(tail, "role")?;
@@ -236,7 +229,7 @@ impl State {
         role.filter(|role| role.path.as_str() == path && self.is_open(account))
     }
 
-    /// The id of the user or the role that an ARN names; of the role, for the ARN of a session.
+    /// Returns the ID of the user or role that `arn` names. A session ARN resolves to its role.
     pub fn id_of_arn(&self, arn: &str) -> Option<UniqueId> {
         if let Some((account, tail)) = of_service(arn, "sts") {
             let (role, session) = tail.strip_prefix("assumed-role/")?.split_once('/')?;
@@ -252,7 +245,7 @@ impl State {
     }
 }
 
-/// The account and the rest of an ARN of IAM.
+/// Splits an IAM ARN into its account and resource.
 pub(super) fn of_iam(arn: &str) -> Option<(AccountId, &str)> {
     of_service(arn, "iam")
 }
@@ -262,7 +255,7 @@ fn of_service<'a>(arn: &'a str, service: &str) -> Option<(AccountId, &'a str)> {
     Some((account.parse().ok()?, tail))
 }
 
-/// The path and the name behind the word for a kind.
+/// Splits a resource of the form `<kind><path><name>` into its path and name.
 pub(super) fn path_and_name<'a>(tail: &'a str, kind: &str) -> Option<(&'a str, &'a str)> {
     let rest = tail.strip_prefix(kind).filter(|rest| rest.starts_with('/'))?;
     let name = rest.rsplit_once('/')?.1;

@@ -1,4 +1,4 @@
-//! Managed policies of customers.
+//! Customer managed policies.
 
 use std::sync::Arc;
 
@@ -9,52 +9,42 @@ use super::tags;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// A managed policy with its versions, one of which is in force.
+/// A managed policy and its versions. Only the default version is in effect.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ManagedPolicy {
-    /// The record's number.
     pub uid: u64,
-    /// The account.
     pub account: AccountId,
-    /// The policy's id, which is never given to another.
+    /// Never reused.
     pub id: UniqueId,
-    /// The policy's path.
     pub path: IamPath,
-    /// Unique in the account, also ignoring case.
+    /// Unique within the account, ignoring case.
     pub name: PolicyName,
     pub(super) arn: Arc<str>,
-    /// The description; may be absent.
     pub description: Option<Arc<str>>,
-    /// Time when the policy was made.
     pub created: Timestamp,
-    /// Time when the versions were last changed.
+    /// When the versions last changed.
     pub updated: Timestamp,
-    /// In the order of their numbers.
+    /// Sorted by version number.
     pub versions: Vec<PolicyVersion>,
-    /// The version in force.
     pub default_version: u32,
-    /// The number of the next version.
     pub next_version: u32,
-    /// Each key once, ignoring case.
+    /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
-    /// Log index of the last change that is not only of versions without force.
+    /// The log index of the last change. Adding or deleting a non-default version does not count.
     pub changed_at: u64,
 }
 
-/// A version of a managed policy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PolicyVersion {
-    /// From 1: `v1`.
+    /// Starts at 1, which the API shows as `v1`.
     pub number: u32,
-    /// The policy's text in this version.
     pub document: Document,
-    /// Time when the version was made.
     pub created: Timestamp,
 }
 
 debug_as_name!(ManagedPolicy, PolicyVersion);
 
-/// Numbers and names that a managed policy is known by.
+/// The identifiers of a managed policy.
 #[derive(Debug)]
 pub(crate) struct PolicyIdentity {
     pub(crate) uid: u64,
@@ -65,7 +55,7 @@ pub(crate) struct PolicyIdentity {
 }
 
 impl ManagedPolicy {
-    /// A policy with a first version.
+    /// Creates a policy with `document` as version 1.
     pub(super) fn new(identity: PolicyIdentity, document: Document, now: Timestamp, changed_at: u64) -> Self {
         let PolicyIdentity { uid, account, id, path, name } = identity;
         let bare = Self::without_versions(uid, account, id, path, name);
@@ -80,7 +70,7 @@ impl ManagedPolicy {
         }
     }
 
-    /// A policy that has no versions yet, and so is none.
+    /// Creates an incomplete policy, which is not valid until it has a version.
     pub fn without_versions(uid: u64, account: AccountId, id: UniqueId, path: IamPath, name: PolicyName) -> Self {
         let arn = format!("arn:aws:iam::{account}:policy{path}{name}").into();
         let (created, updated) = (Timestamp::ZERO, Timestamp::ZERO);
@@ -107,12 +97,11 @@ impl ManagedPolicy {
         &self.arn
     }
 
-    /// The version of that number.
     pub fn version(&self, number: u32) -> Option<&PolicyVersion> {
         self.versions.iter().find(|version| version.number == number)
     }
 
-    /// The version in force. Each policy has one.
+    /// Returns the default version, which every valid policy has.
     pub fn default_version(&self) -> Option<&PolicyVersion> {
         self.version(self.default_version)
     }

@@ -1,9 +1,9 @@
-//! Virtual MFA devices, which show another code every half minute.
+//! Virtual MFA devices (TOTP), which generate a new code every 30 seconds.
 //!
-//! Only a node can open the seed of a device, so the node that gets a request checks the code. The result is a command.
-//! A right code is used up on all nodes before the caller gets anything for it, so no node takes a code that another
-//! one has seen. A wrong code counts on all nodes, which together slow guesses down. `apply` decides by log time
-//! whether a device rests after too many failures.
+//! The state machine cannot decrypt a device's seed, so the node that receives a request verifies the code and proposes
+//! the result as a command. A valid code is consumed cluster-wide before the caller gets a response, so it cannot be
+//! replayed on another node. Failed attempts are also counted cluster-wide, which throttles guessing across all nodes.
+//! `apply` uses log time to decide whether a device is locked out.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,98 +16,90 @@ use crate::outcome::Refusal;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// A device.
 #[derive(Clone, PartialEq, Eq)]
 pub struct MfaDevice {
-    /// The record's number.
     pub uid: u64,
-    /// The account.
     pub account: AccountId,
     /// The device's ARN, `arn:aws:iam::<account>:mfa/<name>`.
     pub serial: Arc<str>,
-    /// Seed of the codes, a barrier record.
+    /// The TOTP seed, encrypted under the encryption barrier.
     pub seed: Arc<[u8]>,
-    /// Each key once, ignoring case.
+    /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
-    /// Time when the device was made.
     pub created: Timestamp,
-    /// User of the device; absent until it is enabled.
+    /// `None` until the device is enabled for a user.
     pub enabled: Option<EnabledFor>,
-    /// Steps of half a minute by which the device's clock is ahead.
+    /// How far the device's clock is ahead, in 30-second steps.
     pub drift: i64,
-    /// Step of the last code that was used. The codes of this step and of earlier ones are refused.
+    /// The time step of the last code used. Codes from this step or earlier ones are rejected.
     pub last_step: u64,
-    /// Wrong codes since the last right one.
+    /// The number of failed attempts since the last valid code.
     pub failures: u32,
-    /// End of the device's rest after too many wrong codes, in log time.
+    /// The log time at which the lockout after too many failed attempts expires.
     pub rests_until: Timestamp,
-    /// Log index of the last change, but for codes.
+    /// The log index of the last change, not counting code attempts.
     pub changed_at: u64,
 }
 
-/// The user that a device shows codes for.
+/// The user that a device is enabled for, and since when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EnabledFor {
-    /// The user.
     pub user: UniqueId,
-    /// Time when the device was enabled.
     pub at: Timestamp,
 }
 
-/// A new device.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NewMfaDevice {
     /// The device's ARN.
     pub serial: Arc<str>,
-    /// Seed of the codes, a barrier record.
+    /// The TOTP seed, encrypted under the encryption barrier.
     pub seed: Arc<[u8]>,
-    /// Each key once, ignoring case.
+    /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
 }
 
-/// Changes of a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MfaChange {
-    /// EnableMFADevice.
+    /// `EnableMFADevice`.
     Enable {
-        /// The user.
         user: UniqueId,
         /// See [`MfaDevice::drift`].
         drift: i64,
-        /// The step of the second code.
+        /// The time step of the second code.
         step: u64,
     },
-    /// DeactivateMFADevice.
+    /// `DeactivateMFADevice`.
     Deactivate,
-    /// ResyncMFADevice.
+    /// `ResyncMFADevice`.
     Resync {
         /// See [`MfaDevice::drift`].
         drift: i64,
-        /// The step of the second code.
+        /// The time step of the second code.
         step: u64,
     },
-    /// A right code is used up.
+    /// Consumes a valid code.
     Use {
-        /// Step of the code.
+        /// The code's time step.
         step: u64,
-        /// The role that is assumed with it: the decision to let that happen has to hold still.
+        /// The role being assumed with the code, if any. It must be unchanged since the request was authorized.
         role: Option<UniqueId>,
     },
-    /// A wrong code.
+    /// Records a failed attempt.
     Fail,
 }
 
 debug_as_name!(MfaDevice, NewMfaDevice);
 
 impl MfaDevice {
-    /// The device after one more wrong code: from the fifth one on it rests, twice as long each time.
+    /// Returns the device after one more failed attempt. From the fifth failure on it is locked out, for twice as long
+    /// each time.
     fn failed(&self, now: Timestamp) -> Self {
         let failures = self.failures.saturating_add(1);
         Self { failures, rests_until: now.plus(rest_after(failures)), ..self.clone() }
     }
 }
 
-/// Time for which no code or password is taken after so many wrong ones.
+/// Returns the lockout duration after `failures` consecutive wrong codes or passwords.
 pub(crate) fn rest_after(failures: u32) -> Duration {
     failures.checked_sub(limits::FREE_MFA_FAILURES).map_or(Duration::ZERO, |doublings| {
         limits::FIRST_MFA_REST.saturating_mul(1 << doublings.min(16)).min(limits::LONGEST_MFA_REST)
@@ -115,12 +107,11 @@ pub(crate) fn rest_after(failures: u32) -> Duration {
 }
 
 impl State {
-    /// The device of that serial number.
     pub fn mfa_device(&self, serial: &str) -> Option<&Arc<MfaDevice>> {
         self.identities.mfa_devices.get(serial)
     }
 
-    /// The devices of an account behind a serial number, in the order of these.
+    /// Returns an account's MFA devices in serial number order, starting after `after`.
     pub fn mfa_devices<'a>(
         &'a self,
         account: AccountId,
@@ -130,7 +121,7 @@ impl State {
         serials.filter_map(|serial| self.mfa_device(serial))
     }
 
-    /// The devices of a user, in the order of their serial numbers.
+    /// Returns a user's MFA devices in serial number order.
     pub fn mfa_devices_of(&self, user: UniqueId) -> impl Iterator<Item = &Arc<MfaDevice>> {
         self.identities.index.mfa_devices_of.after(user, None).filter_map(|serial| self.mfa_device(serial))
     }
@@ -208,7 +199,7 @@ impl State {
 }
 
 impl MfaDevice {
-    /// The device after it has shown the code of a step. That code cannot be used again.
+    /// Returns the device after consuming the code for `step`, which cannot be used again.
     fn shown(&self, drift: i64, step: u64) -> Result<Self, IdentityRefusal> {
         if step <= self.last_step {
             return Err(IdentityRefusal::MfaCodeUsed);

@@ -1,8 +1,9 @@
-//! Identities: users, groups, roles, managed policies, access keys and the client certificates that are bound to them.
+//! IAM identities: users, groups, roles, managed policies, access keys and client certificate bindings.
 //!
-//! Each is known by an id that is never given again, and everything that is attached or granted names ids. So nothing
-//! that was deleted leaves anything to a namesake. Each record remembers the log index of its last change, which
-//! `apply` holds against `decided_at`: what was decided on an identity as it was is decided again.
+//! Each identity has an ID that is never reused, and attachments and grants refer to IDs, so a new identity never
+//! inherits anything from a deleted one with the same name. Each record stores the log index of its last change.
+//! `apply` compares it with `decided_at`, and a request that was authorized against an outdated identity is authorized
+//! again.
 
 mod access_key;
 pub(crate) mod account;

@@ -1,4 +1,4 @@
-//! Identity providers, whose tokens roles can be assumed with.
+//! OpenID Connect (OIDC) identity providers, whose tokens can be used to assume roles.
 
 use std::sync::Arc;
 
@@ -10,67 +10,62 @@ use crate::outcome::Refusal;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// A provider that speaks OpenID Connect.
 #[derive(Clone, PartialEq, Eq)]
 pub struct OidcProvider {
-    /// The record's number.
     pub uid: u64,
-    /// The account.
     pub account: AccountId,
-    /// Facts about the provider.
     pub facts: ProviderFacts,
-    /// The API server that reviews the provider's tokens; absent if nobody does.
+    /// The API server that reviews the provider's tokens, if any.
     pub review: Option<TokenReview>,
-    /// Time when the provider was made.
     pub created: Timestamp,
-    /// Log index of the last change.
+    /// The log index of the last change.
     pub changed_at: u64,
 }
 
-/// Facts about a provider that callers can set.
+/// The configurable settings of a provider.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ProviderFacts {
     /// `arn:aws:iam::<account>:oidc-provider/<issuer without its scheme>`.
     pub arn: Arc<str>,
-    /// URL of the provider, by which policies know it. Mostly it is the issuer as its tokens name it.
+    /// The URL that identifies the provider in policies. Usually the same as the issuer in its tokens.
     pub url: Arc<str>,
-    /// The issuer that the tokens name, if that is another than the URL. Clusters of Kubernetes may have one issuer, and
-    /// a URL each.
+    /// The issuer in the tokens, if it differs from the URL. Several Kubernetes clusters may share an issuer while each
+    /// has its own URL.
     pub token_issuer: Option<Arc<str>>,
-    /// The audiences that count, each once.
+    /// The accepted audiences, without duplicates.
     pub client_ids: Vec<Arc<str>>,
-    /// SHA-1 digests of certificates, in hexadecimal, each once.
+    /// SHA-1 certificate thumbprints in hexadecimal, without duplicates.
     pub thumbprints: Vec<Arc<str>>,
-    /// Keys of the provider, a JWKS; absent if nodes fetch them.
+    /// The provider's signing keys as a JWKS. `None` if the nodes fetch them.
     pub keys: Option<Arc<str>>,
-    /// URL of the keys; absent for the one that the issuer names.
+    /// The JWKS URL. `None` uses the one that the issuer advertises.
     pub keys_url: Option<Arc<str>>,
-    /// The only authorities whose certificates count there, PEM; absent for those of the system.
+    /// The only CAs to trust when fetching keys, in PEM. `None` uses the system's trust store.
     pub authorities: Option<Arc<str>>,
-    /// Each key once, ignoring case.
+    /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
 }
 
-/// The API server of a Kubernetes cluster, which knows the service accounts that were deleted.
+/// A Kubernetes API server that reviews tokens, which detects deleted service accounts.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TokenReview {
-    /// URL of the server, `https://host:port`.
+    /// The server's URL, as `https://host:port`.
     pub server: Arc<str>,
-    /// Credential that nodes show to the server, a barrier record.
+    /// The credential that nodes present to the server, encrypted under the encryption barrier.
     pub credential: Arc<[u8]>,
-    /// The only authorities whose certificates count there, PEM; absent for those of the system.
+    /// The only CAs to trust for the server, in PEM. `None` uses the system's trust store.
     pub authorities: Option<Arc<str>>,
 }
 
 debug_as_name!(OidcProvider, ProviderFacts, TokenReview);
 
 impl ProviderFacts {
-    /// The issuer that the provider's tokens name.
+    /// Returns the issuer that the provider's tokens must have.
     pub fn token_issuer(&self) -> &str {
         self.token_issuer.as_deref().unwrap_or(&self.url)
     }
 
-    /// The URL without its scheme, as condition keys begin with it.
+    /// Returns the URL without its scheme, which is the prefix of the provider's condition keys.
     pub fn issuer(&self) -> &str {
         self.url.strip_prefix("https://").unwrap_or(&self.url)
     }
@@ -82,12 +77,11 @@ impl ProviderFacts {
 }
 
 impl State {
-    /// The provider of that ARN.
     pub fn oidc_provider(&self, arn: &str) -> Option<&Arc<OidcProvider>> {
         self.identities.oidc_providers.get(arn)
     }
 
-    /// The providers of an account, in the order of their ARNs.
+    /// Returns an account's providers in ARN order.
     pub fn oidc_providers(&self, account: AccountId) -> impl Iterator<Item = &Arc<OidcProvider>> {
         self.identities.index.oidc_providers.after(account, None).filter_map(|arn| self.oidc_provider(arn))
     }
@@ -125,7 +119,7 @@ impl State {
         Ok(())
     }
 
-    /// Puts a resealed credential in the place of the same one.
+    /// Replaces a token review credential with its re-encrypted form, if the stored ciphertext is still `from`.
     pub(crate) fn reseal_review(&mut self, arn: &str, from: &Arc<[u8]>, to: Arc<[u8]>) {
         let known = self.oidc_provider(arn).and_then(|known| Some((known, known.review.as_ref()?)));
         if let Some((known, review)) = known.filter(|(_, review)| review.credential == *from) {

@@ -1,4 +1,4 @@
-//! The policies that a user, a group or a role has.
+//! The inline and attached policies of a user, group or role.
 
 use std::sync::Arc;
 
@@ -9,43 +9,39 @@ use super::built_in_policies::BuiltInPolicy;
 use super::policy_document::Document;
 use crate::state::State;
 
-/// A managed policy, of a customer or of the software.
+/// A reference to a managed policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PolicyRef {
-    /// One that was made.
+    /// A customer managed policy.
     Customer(UniqueId),
-    /// One that is always there.
     BuiltIn(BuiltInPolicy),
 }
 
-/// A policy that belongs to one identity only.
+/// A policy that is embedded in a single identity.
 #[derive(Clone, PartialEq, Eq)]
 pub struct InlinePolicy {
-    /// Unique in its identity.
+    /// Unique within the identity.
     pub name: PolicyName,
-    /// The policy.
     pub document: Document,
 }
 
-/// Attached and inline policies.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Permissions {
-    /// In the order in which they were attached, each once.
+    /// In attachment order, without duplicates.
     pub attached: Vec<PolicyRef>,
-    /// In the order of their names, each once.
+    /// Sorted by name, without duplicates.
     pub inline: Vec<InlinePolicy>,
 }
 
 debug_as_name!(InlinePolicy, Permissions);
 
 impl Permissions {
-    /// The inline policy of that name.
     pub fn inline_named(&self, name: &PolicyName) -> Option<&InlinePolicy> {
         let place = self.inline.binary_search_by(|policy| policy.name.cmp(name)).ok()?;
         self.inline.get(place)
     }
 
-    /// Adds an inline policy, or replaces the one of its name.
+    /// Adds an inline policy, replacing any with the same name.
     pub(super) fn put_inline(&mut self, policy: InlinePolicy) {
         match self.inline.binary_search_by(|known| known.name.cmp(&policy.name)) {
             Ok(place) => {
@@ -57,30 +53,29 @@ impl Permissions {
         }
     }
 
-    /// Characters of the inline policies, white space apart, and their bytes.
+    /// Returns the total size of the inline policies, in non-whitespace characters and in bytes.
     pub(super) fn inline_size(&self) -> (usize, usize) {
         let sizes = self.inline.iter().map(|policy| (policy.document.chars(), policy.document.text().len()));
         sizes.fold((0, 0), |(chars, bytes), (c, b)| (chars + c, bytes + b))
     }
 
-    /// Adds all of them under the names that decisions show.
+    /// Appends all inline and attached policies to `into`.
     pub(super) fn collect<'a>(&'a self, state: &'a State, into: &mut Vec<HeldPolicy<'a>>) {
         into.extend(self.inline.iter().map(|inline| held(inline.name.as_str(), &inline.document)));
         into.extend(self.attached.iter().filter_map(|attached| state.managed_named(*attached)));
     }
 }
 
-/// A parsed policy under the name that decisions show, held while they need it.
+/// A parsed policy with the name that authorization decisions report. Keeps the policy in memory while it is evaluated.
 #[derive(Clone, Debug)]
 pub struct HeldPolicy<'a> {
-    /// The name or ARN of the policy.
+    /// The policy's name or ARN.
     pub name: &'a str,
-    /// The policy.
     pub policy: Arc<Policy>,
 }
 
 impl HeldPolicy<'_> {
-    /// The policy for a decision.
+    /// Borrows the policy for evaluation.
     pub fn named(&self) -> Named<'_> {
         Named { name: self.name, policy: &self.policy }
     }
@@ -91,7 +86,7 @@ fn held<'a>(name: &'a str, document: &'a Document) -> HeldPolicy<'a> {
 }
 
 impl State {
-    /// A managed policy, named by its ARN.
+    /// Returns the default version of a managed policy, parsed and named by its ARN.
     pub fn managed_named(&self, policy: PolicyRef) -> Option<HeldPolicy<'_>> {
         match policy {
             PolicyRef::BuiltIn(policy) => Some(HeldPolicy { name: policy.arn(), policy: policy.policy().clone() }),
@@ -102,7 +97,7 @@ impl State {
         }
     }
 
-    /// Returns whether a managed policy is there, with a version in force.
+    /// Returns `true` if the managed policy exists and has a default version.
     pub(super) fn has_managed_policy(&self, policy: PolicyRef) -> bool {
         match policy {
             PolicyRef::BuiltIn(_) => true,
@@ -112,7 +107,7 @@ impl State {
         }
     }
 
-    /// The managed policy of that ARN.
+    /// Resolves a managed policy ARN.
     pub fn policy_ref(&self, arn: &str) -> Option<PolicyRef> {
         if let Some(name) = arn.strip_prefix(BuiltInPolicy::ARN_PREFIX) {
             return BuiltInPolicy::named(name).map(PolicyRef::BuiltIn);
@@ -123,7 +118,7 @@ impl State {
         (policy.path.as_str() == path).then_some(PolicyRef::Customer(policy.id))
     }
 
-    /// The ARN of a managed policy that is there.
+    /// Returns the ARN of a managed policy, or `None` if the policy does not exist.
     pub fn policy_arn(&self, policy: PolicyRef) -> Option<Arc<str>> {
         match policy {
             PolicyRef::BuiltIn(policy) => Some(policy.arn().into()),

@@ -1,11 +1,11 @@
-//! Parsed policies, which are made of their texts when a decision needs them.
+//! A cache of parsed policies, filled on demand during authorization.
 //!
-//! A parsed policy takes ten to twenty times the memory of its text. So the state keeps the texts, and one cache keeps
-//! the policies that were parsed last. Policies of equal texts are one. A document remembers where its policy is, so
-//! most uses pass by the cache, until the cache lets the policy go.
+//! A parsed policy takes 10 to 20 times as much memory as its text, so the state stores only the text, and a global
+//! cache holds the most recently parsed policies. Identical documents share one entry. Each document keeps a weak
+//! reference to its parsed policy, so most lookups bypass the cache until the policy is evicted.
 //!
-//! The oldest policy goes first, even if it is in use. It is parsed again with its next use, and comes back as the
-//! newest. That is no more than one more parsing for each that a policy outside the cache has cost.
+//! Eviction is FIFO, even for a policy that is in use. Such a policy is parsed again on its next use and becomes the
+//! newest entry. That costs at most one extra parse for each cache miss.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -16,15 +16,15 @@ use types::{UniqueId, limits};
 
 static CACHE: LazyLock<Cache> = LazyLock::new(|| Cache::new(limits::PARSED_POLICY_BYTES));
 
-/// Bytes that a policy counts beside its text.
+/// The fixed size charged for each policy in addition to its text.
 const OVERHEAD_BYTES: usize = 256;
 
-/// The place of a document's parsed policy, while there is one.
+/// A weak reference to a document's parsed policy.
 #[derive(Default)]
 pub(super) struct Parsed(RwLock<Weak<Policy>>);
 
 impl Parsed {
-    /// The policy that `source` and `parse` make, which are asked only if it is not there.
+    /// Returns the parsed policy. Calls `source` and `parse` only if it is no longer in memory.
     pub(super) fn get(&self, source: impl FnOnce() -> Source, parse: impl FnOnce() -> Arc<Policy>) -> Arc<Policy> {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner).upgrade();
         known.unwrap_or_else(|| {
@@ -41,7 +41,7 @@ impl Clone for Parsed {
     }
 }
 
-/// All that a parsed policy is made of.
+/// The cache key: every input that parsing depends on.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source {
     kind: u8,
@@ -59,7 +59,7 @@ impl Source {
     }
 }
 
-/// The policies that were parsed last, up to so many bytes of their sources.
+/// The most recently parsed policies, bounded by the total size of their sources.
 struct Cache {
     most_bytes: usize,
     kept: Mutex<Kept>,
@@ -68,7 +68,7 @@ struct Cache {
 #[derive(Default)]
 struct Kept {
     policies: BTreeMap<Source, Arc<Policy>>,
-    /// The same, the oldest first.
+    /// The keys of `policies`, oldest first.
     order: VecDeque<Source>,
     bytes: usize,
 }
@@ -83,7 +83,7 @@ impl Cache {
         if let Some(policy) = known().policies.get(&source) {
             return policy.clone();
         }
-        // Others can go on meanwhile.
+        // Parse without holding the lock.
         let policy = parse();
         let mut kept = known();
         if let Some(policy) = kept.policies.get(&source) {
@@ -91,14 +91,14 @@ impl Cache {
         }
         let gone = kept.add(source, policy.clone(), self.most_bytes);
         drop(kept);
-        // To free a large policy takes as long as to parse it.
+        // Free evicted policies outside the lock: dropping a large one takes as long as parsing it.
         drop(gone);
         policy
     }
 }
 
 impl Kept {
-    /// Adds a policy, and returns those that have to go for it.
+    /// Inserts a policy and returns those that were evicted to make space.
     fn add(&mut self, source: Source, policy: Arc<Policy>, most_bytes: usize) -> Vec<Arc<Policy>> {
         self.bytes += source.bytes();
         self.order.push_back(source.clone());
@@ -133,7 +133,7 @@ mod tests {
         Source::new(Kind::Identity, &text.into(), &[])
     }
 
-    /// Takes a policy from the cache, and counts how often one is parsed.
+    /// Looks up a policy in the cache, and counts parses in `parsed`.
     fn get(cache: &Cache, source: &Source, parsed: &Cell<usize>) -> Arc<Policy> {
         cache.get(source.clone(), || {
             parsed.set(parsed.get() + 1);

@@ -1,9 +1,9 @@
-//! A stored policy: its text, and the ids of the principals that it names.
+//! Stored policy documents: the text, and the IDs of the principals that it names.
 //!
-//! The text is kept as it was given, because AWS gives it back so (`shown.rs` tells where it does not). Principals are
-//! compared by id: a user or role that is made later under the same name is another principal. Names of principals of
-//! other accounts are not refused if they do not exist, so the author of a policy learns nothing about another account.
-//! Such a name matches no principal, also later.
+//! The text is stored verbatim because AWS returns it that way, except for principals that were renamed or deleted.
+//! Principals are compared by ID, so a user or role created later with the same name is a different principal. A
+//! nonexistent principal in another account is not rejected, so that the policy's author learns nothing about that
+//! account. Such a name never matches a principal, even one that is created later.
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -16,13 +16,13 @@ use super::refusal::IdentityRefusal;
 use crate::refusals::unknown_principal;
 use crate::state::State;
 
-/// A policy's text, and what it takes to parse it.
+/// A policy's text and the context needed to parse it.
 ///
-/// Principals that the policy names by ARN are stored with the ids that they had when the policy was stored. So a
-/// namesake that is made later does not count.
+/// Principals named by ARN are bound to the IDs that they had when the policy was stored, so a later principal with the
+/// same name does not match.
 ///
-/// A text that cannot be read denies everything. No request can store such a text, but another version of this software
-/// may have been less strict, and a node must start all the same.
+/// A text that fails to parse denies everything. No request can store such a text, but another release may have been
+/// less strict, and the node must still start.
 #[derive(Clone)]
 pub struct Document {
     text: Arc<str>,
@@ -32,17 +32,17 @@ pub struct Document {
 }
 
 impl Document {
-    /// Reads the policy of an identity again.
+    /// Loads a stored identity policy.
     pub fn of_identity(text: Arc<str>) -> Self {
         Self::new(text, Kind::Identity, Vec::new())
     }
 
-    /// Reads the trust policy of a role again, whose principals are known.
+    /// Loads a stored trust policy with its resolved principals.
     pub fn of_role(text: Arc<str>, principals: Vec<(Arc<str>, UniqueId)>) -> Self {
         Self::new(text, Kind::Trust, principals)
     }
 
-    /// Reads the policy of a secret or a key again, whose principals are known.
+    /// Loads the stored resource policy of a secret or key with its resolved principals.
     pub fn of_resource(text: Arc<str>, principals: Vec<(Arc<str>, UniqueId)>) -> Self {
         Self::new(text, Kind::Resource, principals)
     }
@@ -59,22 +59,22 @@ impl Document {
         }
     }
 
-    /// As it was given.
+    /// Returns the text exactly as it was submitted.
     pub const fn text(&self) -> &Arc<str> {
         &self.text
     }
 
-    /// The ARNs that the policy names as principals, with the ids that they stood for when it was stored.
+    /// Returns the principal ARNs in the policy, with the IDs that they resolved to when it was stored.
     pub fn principals(&self) -> &[(Arc<str>, UniqueId)] {
         &self.principals
     }
 
-    /// The parsed policy. It is there for as long as the caller holds it.
+    /// Returns the parsed policy, which stays in memory at least as long as the caller holds it.
     pub fn parsed(&self) -> Arc<Policy> {
         self.policy.get(|| Source::new(self.kind, &self.text, &self.principals), || self.parse())
     }
 
-    /// Characters that count: all but white space.
+    /// Returns the number of non-whitespace characters, which is what size quotas count.
     pub(super) fn chars(&self) -> usize {
         self.text.chars().filter(|c| !c.is_ascii_whitespace()).count()
     }
@@ -82,7 +82,7 @@ impl Document {
 
 impl PartialEq for Document {
     fn eq(&self, other: &Self) -> bool {
-        // The policy is made of these.
+        // The parsed policy is derived from these fields.
         self.text == other.text && self.principals == other.principals
     }
 }
@@ -114,22 +114,21 @@ fn deny_everything(kind: Kind) -> Arc<Policy> {
 }
 
 impl State {
-    /// Reads a policy of an identity or a role of an account that is to be stored, with the ids of the principals that
-    /// it names.
+    /// Parses a new identity or trust policy for `account` and resolves its principals to IDs.
     ///
     /// # Errors
-    /// MalformedPolicyDocument, or InvalidPrincipal for a principal that does not exist.
+    /// `MalformedPolicyDocument`, or `InvalidPrincipal` if a principal does not exist.
     pub(super) fn document(&self, account: AccountId, text: Arc<str>, kind: Kind) -> Result<Document, IdentityRefusal> {
         let policy = Policy::parse(&text, kind).map_err(|_| IdentityRefusal::MalformedPolicyDocument)?;
         let principals = self.principals_of(&policy, account).ok_or(IdentityRefusal::InvalidPrincipal)?;
         Ok(Document::new(text, kind, principals))
     }
 
-    /// Reads a policy of a secret or a key of an account that is to be stored, with the ids of the principals that it
-    /// names. The proposer has parsed it.
+    /// Resolves the principals of a new resource policy for `account` to IDs. The proposer has already validated the
+    /// text.
     ///
     /// # Errors
-    /// MalformedPolicyDocument for a user or a role that is not there.
+    /// `MalformedPolicyDocument` if a user or role does not exist.
     pub(crate) fn resource_document(&self, account: AccountId, text: Arc<str>) -> Result<Document, ApiError> {
         let Ok(policy) = Policy::parse(&text, Kind::Resource) else {
             return Ok(Document::of_resource(text, Vec::new()));
@@ -138,10 +137,10 @@ impl State {
         Ok(Document::of_resource(text, principals))
     }
 
-    /// The principals that a policy names by ARN, with their ids; `None` if one of the account's own does not exist.
+    /// Resolves the principal ARNs in `policy` to IDs. Returns `None` if a principal in `account` does not exist.
     ///
-    /// An account must not learn whether a principal of another account exists. So missing ones are passed over, and
-    /// match no principal later.
+    /// An account must not learn whether a principal exists in another account, so missing ones there are skipped and
+    /// never match.
     fn principals_of(&self, policy: &Policy, account: AccountId) -> Option<Vec<(Arc<str>, UniqueId)>> {
         let mut principals = Vec::new();
         for arn in policy.principals_to_resolve() {
@@ -155,14 +154,14 @@ impl State {
     }
 }
 
-/// Returns whether a policy of an account names principals of another one. The result of storing it may then differ
-/// each time, which the account must not see.
+/// Returns `true` if a policy names principals outside `account`. Storing the same text twice may then give different
+/// results, which the account must not be able to observe.
 pub(crate) fn names_others(text: &str, account: AccountId) -> bool {
     let policy = Policy::parse(text, Kind::Resource);
     policy.is_ok_and(|policy| policy.principals_to_resolve().into_iter().any(|arn| is_of_another(arn, account)))
 }
 
-/// Returns whether an ARN belongs to another account than `account`.
+/// Returns `true` if `arn` belongs to an account other than `account`.
 pub(crate) fn is_of_another(arn: &str, account: AccountId) -> bool {
     let of = arn.split(':').nth(4).and_then(|account| account.parse::<AccountId>().ok());
     of.is_some_and(|of| of != account)

@@ -1,8 +1,9 @@
-//! The basis of the decisions for a principal, and whether it is still what it was.
+//! The state that authorizing a principal depends on, and checks that it has not changed.
 //!
-//! `apply` looks the basis up instead of copying it into the command: it compares the newest change of the user or
-//! role, its groups, their managed policies and its boundary with the index that the command was decided on. Root rests
-//! on its credentials only. The last use of an access key is a record apart, since no decision rests on it.
+//! A command does not carry a copy of that state. Instead, `apply` compares the index at which the command was
+//! authorized with the last change to the user or role, its groups, their managed policies and its permissions
+//! boundary. Root depends only on its credentials. The last use of an access key is a separate record, because
+//! authorization does not depend on it.
 
 use types::{AccountId, IdentityKind, Principal, UniqueId};
 
@@ -14,17 +15,19 @@ use super::permissions::{HeldPolicy, Permissions, PolicyRef};
 use crate::command::Command;
 use crate::state::State;
 
-/// The policies of a principal, under the names that decisions show: inline ones by their own, managed ones by ARN.
+/// A principal's policies, with the names that authorization decisions report: the policy name for inline policies, the
+/// ARN for managed ones.
 #[derive(Clone, Debug, Default)]
 pub struct PrincipalPolicies<'a> {
-    /// The principal's own policies, and those of all groups that it is in.
+    /// The principal's own policies and those of its groups.
     pub identity: Vec<HeldPolicy<'a>>,
-    /// The boundary, which limits what these can allow.
+    /// The permissions boundary, which limits what the identity policies can allow.
     pub boundary: Option<HeldPolicy<'a>>,
 }
 
 impl State {
-    /// The policies of a principal; `None` when the principal is gone. Root and the cluster itself have none.
+    /// Returns a principal's policies, or `None` if the principal no longer exists. Root and the system principal have
+    /// no policies.
     pub fn principal_policies(&self, principal: &Principal) -> Option<PrincipalPolicies<'_>> {
         let mut identity = Vec::new();
         let boundary = match principal {
@@ -45,17 +48,16 @@ impl State {
         };
         let boundary = match boundary {
             None => None,
-            // A boundary that cannot be found must not be none: it would allow everything.
+            // Fail closed: treating a missing boundary as no boundary would lift its restrictions.
             Some(boundary) => Some(self.managed_named(boundary)?),
         };
         Some(PrincipalPolicies { identity, boundary })
     }
 
-    /// Returns whether the whole basis of decisions for a principal is what it was at that index: the principal with
-    /// its access keys and certificates, its groups, the managed policies of all of these, its boundary, and its
-    /// account.
+    /// Returns `true` if nothing that authorizing `principal` depends on has changed since `index`: the principal with
+    /// its access keys and certificates, its groups, their managed policies, its permissions boundary, and its account.
     ///
-    /// The root of an account has only its credentials, and a session also the managed policies that limit it.
+    /// An account's root depends only on its credentials. A session also depends on its managed session policies.
     pub fn principal_unchanged_since(&self, principal: &Principal, index: u64) -> bool {
         if principal.account().is_some_and(|account| !self.account_unchanged_since(account, index)) {
             return false;
@@ -99,7 +101,7 @@ impl State {
         }
     }
 
-    /// Returns whether the identities that a command concerns exist, and are what they were at that index.
+    /// Returns `true` if the identities that `command` refers to exist and are unchanged since `index`.
     pub(crate) fn identities_unchanged_since(&self, command: &Command, index: u64) -> bool {
         let Command::ChangeIdentity(command) = command else { return true };
         let is_same = |id: &UniqueId| self.identity_unchanged_since(id, command.account, index);
@@ -156,7 +158,7 @@ impl State {
                         MfaChange::Use { role, .. } => role.as_ref(),
                         MfaChange::Deactivate | MfaChange::Resync { .. } | MfaChange::Fail => None,
                     };
-                    // A role may be of another account.
+                    // The role may belong to another account.
                     let is_there = |id: &UniqueId| match self.role(id) {
                         Some(role) => self.identity_unchanged_since(id, role.account, index),
                         None => is_same(id),

@@ -1,10 +1,10 @@
-//! Principals in stored policies and grants, as they are shown.
+//! Renders the principals in stored policies and grants for API responses.
 //!
-//! A policy goes on naming a user or a role by its ARN after another one has got the name. As on AWS, the text that is
-//! shown then has the unique id of the one that is gone in the place of the ARN, and the new ARN of one that was
-//! renamed. So people and tools see that the policy must be put again.
+//! A stored policy keeps the ARN of a user or role even after another principal has taken that name. As on AWS, the
+//! returned text replaces the ARN of a deleted principal with its unique ID, and that of a renamed principal with its
+//! new ARN. Users and tools can then see that the policy needs to be updated.
 //!
-//! Principals of other accounts are shown as they were written: an account must not learn what becomes of them.
+//! Principals in other accounts are returned as written, because an account must not learn what happens to them.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::kms::Grant;
 use crate::state::State;
 
 impl State {
-    /// The text of a policy of an account.
+    /// Returns the text of one of `account`'s policies, with renamed and deleted principals substituted.
     pub fn shown(&self, account: AccountId, document: &Document) -> Arc<str> {
         let principals = document.principals().iter();
         let changed: Vec<(&str, String)> = principals
@@ -30,15 +30,15 @@ impl State {
         replace_principals(document.text(), other).into()
     }
 
-    /// A principal of a grant, which the grant names by that ARN. A grant does not follow a name: after a change of the
-    /// name it is of no use to anybody, and shows the id.
+    /// Returns the display form of the principal that `grant` names as `arn`. A grant does not follow a rename: it
+    /// becomes unusable, and shows the principal's unique ID instead.
     pub fn shown_principal<'g>(&self, grant: &'g Grant, arn: &'g str) -> &'g str {
         let named = grant.principals.iter().find(|(known, _)| **known == *arn);
         let is_known = self.number_of_arn(arn).is_some_and(|number| number < grant.uid);
         named.filter(|_| !is_known).map_or(arn, |(_, id)| id.as_str())
     }
 
-    /// The unique id of a user or a role that a new policy names and that does not exist.
+    /// Returns the first unique ID in a new policy that does not belong to an existing user or role.
     pub fn gone_principal<'p>(&self, policy: &'p Policy) -> Option<&'p str> {
         let patterns = policy.statements().iter().filter_map(|statement| statement.principals.as_ref());
         let ids = patterns.flat_map(|(Principals::Are(patterns) | Principals::AreNot(patterns))| patterns);

@@ -1,4 +1,4 @@
-//! The end of the identities of an account that was closed.
+//! Purges the identities of a closed account.
 
 use types::{AccountId, UniqueId};
 
@@ -6,8 +6,8 @@ use super::access_key::Owner;
 use crate::state::State;
 
 impl State {
-    /// Removes identities of an account, with their access keys and certificates, and returns their number. An identity
-    /// that names others is removed before them.
+    /// Removes up to `at_most` of an account's identities, with their access keys and certificate bindings, and returns
+    /// how many were removed. An identity is removed before those that it refers to.
     pub(crate) fn purge_identities_of(&mut self, account: AccountId, at_most: usize) -> usize {
         let mut room = at_most;
         let devices: Vec<_> = self.mfa_devices(account, None).take(room).map(|device| device.serial.clone()).collect();
@@ -40,7 +40,7 @@ impl State {
         at_most - (room - policies.len())
     }
 
-    /// Removes what the root of an account proves itself by.
+    /// Removes the credentials of an account's root user.
     pub(crate) fn purge_root_of(&mut self, account: AccountId) {
         self.purge_access_keys_of(&Owner::Root(account));
         let bindings: Vec<_> = self.root_bindings(account).cloned().collect();

@@ -1,30 +1,30 @@
-//! Refusals of changes of identities.
+//! The reasons for which an IAM change is rejected.
 
 macro_rules! refusals {
     ($($(#[$doc:meta])* $name:ident;)+) => {
-        /// A refusal that the caller is told in words which name the identity.
+        /// Why an IAM change was rejected. The service turns this into an error message that names the identity.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum IdentityRefusal {
             $($(#[$doc])* $name,)+
         }
 
         impl IdentityRefusal {
-            /// All of them, for tests over the whole table.
+            /// All variants, for exhaustive tests.
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
         }
     };
 }
 
 refusals! {
-    /// The identity has no inline policy of that name.
+    /// The identity has no inline policy with this name.
     NoSuchInlinePolicy;
     /// The policy is not attached.
     NoSuchAttachment;
     /// The policy has no such version.
     NoSuchVersion;
-    /// The identity has no boundary.
+    /// The identity has no permissions boundary.
     NoSuchBoundary;
-    /// Another one of the account has the name, if case is ignored, or the certificate is bound.
+    /// The name is already in use in the account, ignoring case, or the certificate name is already bound.
     EntityAlreadyExists;
     /// The user has access keys.
     MustDeleteAccessKeys;
@@ -40,58 +40,58 @@ refusals! {
     MustUnbindCertificates;
     /// The policy is attached to an identity.
     PolicyIsAttached;
-    /// The policy is the boundary of an identity.
+    /// The policy is the permissions boundary of an identity.
     PolicyIsBoundary;
-    /// The policy has versions beside the one in force.
+    /// The policy has non-default versions.
     MustDeleteVersions;
-    /// The version is the one in force.
+    /// The version is the default version.
     VersionIsDefault;
-    /// More users than an account may have.
+    /// Too many users in the account.
     UserQuota;
-    /// More groups than an account may have.
+    /// Too many groups in the account.
     GroupQuota;
-    /// More roles than an account may have.
+    /// Too many roles in the account.
     RoleQuota;
-    /// More managed policies than an account may have.
+    /// Too many managed policies in the account.
     PolicyQuota;
-    /// More access keys than a user may have.
+    /// Too many access keys for the user.
     AccessKeyQuota;
-    /// More groups than a user may be in.
+    /// Too many group memberships for the user.
     GroupsPerUserQuota;
-    /// More managed policies than may be attached to one identity.
+    /// Too many managed policies attached to the identity.
     AttachmentQuota;
-    /// More versions than a policy may have.
+    /// Too many versions of the policy.
     VersionQuota;
-    /// More characters than the inline policies of an identity may have.
+    /// The identity's inline policies exceed the size limit.
     InlineQuota;
-    /// A managed policy that is too long.
+    /// The managed policy exceeds the size limit.
     PolicyTooLong;
-    /// A trust policy that is too long.
+    /// The trust policy exceeds the size limit.
     TrustPolicyTooLong;
-    /// More tags than an identity may have.
+    /// Too many tags on the identity.
     TagQuota;
-    /// More certificates than may be bound.
+    /// Too many certificate bindings.
     BindingQuota;
-    /// A certificate name that is empty or too long.
+    /// The certificate name is empty or too long.
     BadCertificateName;
-    /// The text is no policy of the kind.
+    /// The text is not a valid policy of the expected kind.
     MalformedPolicyDocument;
-    /// The policy names a user or a role that is not there.
+    /// The policy names a user or role that does not exist.
     InvalidPrincipal;
-    /// The kind of identity cannot have what the request gives it.
+    /// The operation does not apply to this kind of identity.
     WrongKind;
     /// The user has MFA devices.
     MustDeactivateMfaDevices;
-    /// The MFA device belongs to a user.
+    /// The MFA device is enabled for a user.
     MfaDeviceInUse;
-    /// A code that was used, or one before it.
+    /// The code, or a later one, has already been used.
     MfaCodeUsed;
-    /// Too many wrong codes: the device takes none for a while.
+    /// The device is temporarily locked out after too many failed attempts.
     MfaDeviceRests;
-    /// More MFA devices than an account may have.
+    /// Too many MFA devices in the account.
     MfaDeviceQuota;
-    /// More MFA devices than a user may have.
+    /// Too many MFA devices for the user.
     MfaDevicesPerUserQuota;
-    /// More identity providers than an account may have.
+    /// Too many identity providers in the account.
     OidcProviderQuota;
 }

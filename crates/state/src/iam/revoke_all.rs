@@ -15,7 +15,6 @@ use crate::state::State;
 /// A credential that [`State::revoke_credentials`] has revoked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RevokedCredential {
-    /// The kind of credential.
     pub kind: CredentialKind,
     /// The access key ID, certificate name, device ARN or client ID. Absent for a password.
     pub name: Option<Arc<str>>,
@@ -48,7 +47,7 @@ impl State {
             CredentialKind::Certificate => self.unbind_certificates(kept),
             CredentialKind::MfaDevice => self.deactivate_mfa_devices(),
             CredentialKind::WebIdentityToken => self.remove_client_ids(),
-            // These are sealed under the lineage, which every restore replaces.
+            // These tokens are cryptographically bound to the lineage, which every restore replaces.
             CredentialKind::UserSession
             | CredentialKind::RoleSession
             | CredentialKind::WebIdentitySession

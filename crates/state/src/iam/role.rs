@@ -1,4 +1,4 @@
-//! Roles: what several can become for a while.
+//! IAM roles, which principals can assume temporarily.
 
 use std::sync::Arc;
 
@@ -12,48 +12,41 @@ use super::tags;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// A role.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Role {
-    /// The record's number.
     pub uid: u64,
-    /// The account.
     pub account: AccountId,
-    /// The role's id, which is never given to another.
+    /// Never reused.
     pub id: UniqueId,
-    /// The role's path.
     pub path: IamPath,
-    /// Unique in the account, also ignoring case.
+    /// Unique within the account, ignoring case.
     pub name: RoleName,
-    /// Time when the role was made.
     pub created: Timestamp,
-    /// The description; may be absent.
     pub description: Option<Arc<str>>,
-    /// The trust policy, which says who may assume the role.
+    /// The trust policy, which controls who may assume the role.
     pub trust: Document,
-    /// Longest session, in seconds.
+    /// The maximum session duration.
     pub max_session_secs: u32,
-    /// The permissions boundary: the most that the role's policies can allow.
+    /// The permissions boundary, which limits what the role's policies can allow.
     pub boundary: Option<PolicyRef>,
-    /// Inline and attached policies.
     pub permissions: Permissions,
-    /// Each key once, ignoring case.
+    /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
-    /// Log index of the last change of the role, or of a certificate that was bound to it.
+    /// The log index of the last change to the role, including the removal of a certificate binding.
     pub changed_at: u64,
-    /// Log index at which its sessions were last revoked: those that were begun on an older state are over.
+    /// The log index of the last session revocation. Sessions issued on an earlier state are invalid.
     pub sessions_revoked_at: u64,
 }
 
 debug_as_name!(Role);
 
 impl Role {
-    /// The role in use.
+    /// Returns the principal for a session of this role.
     pub fn session(&self, session: SessionName) -> Principal {
         self.limited_session(session, Vec::new())
     }
 
-    /// The role in use, limited by managed policies.
+    /// Returns the principal for a session of this role that is restricted by managed session policies.
     pub fn limited_session(&self, session: SessionName, policies: Vec<UniqueId>) -> Principal {
         Principal::Session(Arc::new(SessionPrincipal {
             account: self.account,

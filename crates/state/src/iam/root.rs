@@ -1,4 +1,4 @@
-//! The cluster's root facts.
+//! The cluster record, which bootstrap creates.
 
 use std::sync::Arc;
 
@@ -7,16 +7,16 @@ use types::{AccountId, KeyId};
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// Facts that `Bootstrap` wrote once.
+/// Cluster-wide values that `Bootstrap` initializes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Cluster {
     /// The first account.
     pub account: AccountId,
-    /// The key of the value fingerprints, a barrier record.
+    /// The HMAC key for value fingerprints, encrypted under the encryption barrier.
     pub idempotency_key: Arc<[u8]>,
-    /// The key that encrypts secrets which name none.
+    /// The encryption key for secrets that do not specify one.
     pub default_key: KeyId,
-    /// Log index at which a credential of the account's root was last taken away or switched.
+    /// The log index at which a root credential of this account was last removed, activated or deactivated.
     pub root_changed_at: u64,
 }
 

@@ -1,7 +1,7 @@
-//! Signing in to the console: passwords of users, and sessions that have ended before their time.
+//! Console sign-in: user passwords, and sessions revoked before their expiry.
 //!
-//! The node that gets a password checks it, and the result is a command. So wrong passwords count on all nodes, and
-//! `apply` decides by log time whether the user has to wait.
+//! The node that receives a password verifies it and proposes the result as a command. Failed attempts therefore count
+//! across all nodes, and `apply` uses log time to decide whether the user is locked out.
 
 use std::sync::Arc;
 
@@ -22,92 +22,86 @@ const LIST_MARKER_ACCOUNT: u64 = 999_999_999_999;
 /// The end of the year 9999, so that the entry never expires.
 const LIST_MARKER_UNTIL: Timestamp = Timestamp::from_millis(253_402_300_799_000);
 
-/// The password of a user.
+/// A user's console password and lockout state.
 #[derive(Clone, PartialEq, Eq)]
 pub struct LoginProfile {
-    /// Number of the record.
     pub uid: u64,
-    /// The user's account.
     pub account: AccountId,
-    /// The user.
     pub user: UniqueId,
-    /// The password and its terms.
     pub password: Password,
-    /// Time when the user first got a password.
+    /// When the user was first given a password.
     pub created: Timestamp,
-    /// Wrong passwords since the last right one.
+    /// Failed attempts since the last successful one.
     pub failures: u32,
-    /// Time before which no password is taken.
+    /// The user is locked out until this time.
     pub rests_until: Timestamp,
-    /// Log index at which the password was set. Sessions that were begun with an older one are over.
+    /// Log index at which the password was set. Sessions started with an older password are invalid.
     pub changed_at: u64,
 }
 
-/// A password as it is kept.
+/// A stored password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Password {
-    /// The salted hash, from `key_service::password`.
+    /// The salted hash, computed by `key_service`.
     pub hash: Arc<[u8]>,
-    /// True if the user has to choose another password at the next sign-in.
+    /// Whether the user must change the password at the next sign-in.
     pub must_change: bool,
 }
 
-/// A first password for a user, another one, or none.
+/// Sets, replaces or deletes a user's password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PutLoginProfile {
-    /// The user.
     pub user: UniqueId,
-    /// [`User::changed_at`](crate::User::changed_at) that the change was decided on.
+    /// The [`User::changed_at`](crate::User::changed_at) that the proposer observed.
     pub user_changed_at: u64,
-    /// [`LoginProfile::changed_at`] that it was decided on; 0 if the user had no password.
+    /// The [`LoginProfile::changed_at`] that the proposer observed, or 0 if the user had no password.
     pub decided_on: u64,
-    /// The password; `None` takes it away.
+    /// `None` deletes the password.
     pub password: Option<Password>,
 }
 
-/// The result of checking a password. It is refused unless the password was right and the user need not wait.
+/// Records the result of a password check. Rejected with Conflict if the user has no password, is locked out, or the
+/// password has changed since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotePassword {
-    /// The user; absent for a name without a password, which takes the same time.
+    /// `None` if the name has no password. The command is still proposed, so that the attempt takes the same time.
     pub user: Option<UniqueId>,
-    /// [`LoginProfile::changed_at`] of the password that it was checked against.
+    /// The [`LoginProfile::changed_at`] of the password that was checked.
     pub decided_on: u64,
-    /// True if it was the right one.
+    /// Whether the password was correct.
     pub is_right: bool,
 }
 
-/// A session that was signed out of, or a link that was used. The record goes when the session would have ended.
+/// A signed-out session or a used sign-in link. The record is removed after the session would have expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndedSession {
-    /// Number of the record.
     pub uid: u64,
-    /// The account.
     pub account: AccountId,
-    /// The id of the session's credentials.
+    /// The access key ID of the session's credentials.
     pub id: AccessKeyId,
-    /// Time when it would have ended.
+    /// When the session would have expired.
     pub until: Timestamp,
-    /// The user or the role whose limit the record counts against; absent for root.
+    /// The user or role whose limit the record counts against, or `None` for root.
     pub holder: Option<UniqueId>,
 }
 
-/// The end of a session. A second one is a Conflict, so a link is used once.
+/// Revokes a console session. Revoking it twice conflicts, which makes sign-in links single-use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndSession {
-    /// The account.
     pub account: AccountId,
     /// See [`EndedSession::id`].
     pub id: AccessKeyId,
     /// See [`EndedSession::until`].
     pub until: Timestamp,
-    /// The clock of the proposer. Old records go only if the leader's clock agrees.
+    /// The proposer's clock. Old records are removed only if they have also expired by the leader's clock.
     pub not_after: Timestamp,
     /// See [`EndedSession::holder`].
     pub holder: Option<UniqueId>,
 }
 
 impl EndSession {
-    /// The command that creates the sign-out list. It conflicts if the list exists. See [`State::sign_out_list`].
+    /// Returns the command that creates the sign-out list. It conflicts if the list exists. See
+    /// [`State::sign_out_list`].
     pub fn create_list() -> Self {
         Self {
             account: AccountId::from_number(LIST_MARKER_ACCOUNT).expect("twelve digits are an account ID"),
@@ -123,7 +117,6 @@ fn list_marker_id() -> AccessKeyId {
     AccessKeyId::parse(LIST_MARKER_ID).expect("letters are a key ID")
 }
 
-/// The records of signing in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SignIns {
     pub(crate) profiles: Table<LoginProfile>,
@@ -131,12 +124,11 @@ pub(crate) struct SignIns {
 }
 
 impl State {
-    /// The password of a user.
     pub fn login_profile(&self, user: &UniqueId) -> Option<&Arc<LoginProfile>> {
         self.sign_ins.profiles.get(user)
     }
 
-    /// Returns whether a session of the console, or a link to it, is over. Below level 2 all are.
+    /// Returns whether a console session or sign-in link has been revoked. Always true below level 2.
     pub fn has_ended_session(&self, id: &AccessKeyId) -> bool {
         self.level() == Level::FIRST || self.sign_ins.ended.contains_key(id)
     }
@@ -196,7 +188,7 @@ impl State {
         if self.has_ended_session(&id) {
             return Err(Refusal::Conflict);
         }
-        // A day more, for nodes whose clocks are behind.
+        // Records are retained for an extra day, for nodes whose clocks are behind.
         let now = self.stamped.min(not_after);
         let (mut over, mut of_account, mut of_holder) = (Vec::new(), 0, 0);
         for ended in self.sign_ins.ended.values() {
@@ -218,7 +210,7 @@ impl State {
         Ok(Applied::Noted)
     }
 
-    /// Removes passwords of an account, and says how many.
+    /// Removes up to `at_most` of an account's passwords and returns the number removed.
     pub(crate) fn purge_passwords_of(&mut self, account: AccountId, at_most: usize) -> usize {
         let own = self.sign_ins.profiles.values().filter(|profile| profile.account == account);
         let users: Vec<UniqueId> = own.take(at_most).map(|profile| profile.user).collect();

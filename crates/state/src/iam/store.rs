@@ -1,4 +1,4 @@
-//! All identities, with what they are found by.
+//! The identity tables and their index maintenance.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::user::User;
 use crate::state::State;
 use crate::store::table::{Stored, Table};
 
-/// All records of identities by their ids, and what else they are found by.
+/// All identity records by ID, with their secondary indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Identities {
     pub(crate) users: Table<User>,
@@ -26,9 +26,9 @@ pub(crate) struct Identities {
     pub(crate) access_keys: Table<AccessKey>,
     pub(crate) last_uses: Table<LastUse>,
     pub(crate) bindings: Table<Binding>,
-    /// By their serial numbers.
+    /// Keyed by serial number.
     pub(crate) mfa_devices: Table<MfaDevice>,
-    /// By their ARNs.
+    /// Keyed by ARN.
     pub(crate) oidc_providers: Table<OidcProvider>,
     pub(crate) index: IdentityIndex,
 }
@@ -37,7 +37,7 @@ macro_rules! put_and_remove {
     ($($map:ident, $record:ident, $index:ident, $put:ident, $remove:ident;)+) => {
         impl Identities {
             $(
-                /// Adds the record, or puts it in the place of itself as it was.
+                /// Inserts or replaces a record and updates the index.
                 pub(super) fn $put(&mut self, record: $record) {
                     let record = Arc::new(record);
                     if let Some(before) = self.$map.put(record.clone()) {
@@ -46,7 +46,7 @@ macro_rules! put_and_remove {
                     self.index.$index(&record, Entry::Comes);
                 }
 
-                /// Removes the record of that key, and returns it.
+                /// Removes a record, updates the index, and returns the record.
                 pub(super) fn $remove(&mut self, key: &<$record as Stored>::Key) -> Option<Arc<$record>> {
                     let before = self.$map.remove(key)?;
                     self.index.$index(&before, Entry::Goes);
@@ -67,9 +67,10 @@ put_and_remove! {
 }
 
 impl Identities {
-    /// Returns whether users, groups, roles and policies are in the same maps as in an earlier state. Last uses of keys
-    /// do not count, since no decision rests on them. MFA devices and identity providers do not either: only the start
-    /// of a session looks at them.
+    /// Returns `true` if the tables that authorization depends on are pointer-equal to those in `earlier`.
+    ///
+    /// Last-used records are ignored because authorization does not read them. MFA devices and identity providers are
+    /// ignored because they only matter when a session is issued.
     pub(crate) fn grant_the_same_as(&self, earlier: &Self) -> bool {
         let Self {
             users,
@@ -93,7 +94,7 @@ impl Identities {
 }
 
 impl State {
-    /// Adds an access key, or puts it in the place of itself as it was.
+    /// Inserts or replaces an access key.
     pub(crate) fn put_access_key(&mut self, key: AccessKey) {
         self.identities.index.access_key(&key, Entry::Comes);
         self.identities.access_keys.put(key);
@@ -106,7 +107,7 @@ impl State {
         }
     }
 
-    /// Adds a binding whose holder is there.
+    /// Inserts a binding. The bound principal must exist.
     pub(crate) fn put_binding(&mut self, binding: Binding) {
         if let Some(account) = self.account_of_holder(&binding.holder) {
             self.identities.index.binding(account, &binding, Entry::Comes);
@@ -114,7 +115,7 @@ impl State {
         self.identities.bindings.put(binding);
     }
 
-    /// Removes a binding whose holder is still there.
+    /// Removes a binding. The bound principal must still exist.
     pub(super) fn remove_binding(&mut self, binding: &Binding) {
         self.identities.bindings.remove(&binding.name);
         if let Some(account) = self.account_of_holder(&binding.holder) {

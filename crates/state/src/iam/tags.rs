@@ -1,5 +1,4 @@
-//! Tags of users, roles and managed policies. Their keys keep the case that they were given in, and are the same if
-//! only that differs.
+//! Tags on users, roles and managed policies. Tag keys are case-preserving but case-insensitive.
 
 use std::sync::Arc;
 
@@ -7,10 +6,10 @@ use types::{Tag, limits};
 
 use super::refusal::IdentityRefusal;
 
-/// The tags with others put over them: a known key keeps its place and gets the new spelling.
+/// Returns `tags` merged with `new`. An existing key keeps its position and takes the new spelling and value.
 ///
 /// # Errors
-/// TagQuota.
+/// `TagQuota` if the result has too many tags.
 pub(super) fn with(tags: &[Tag], new: Vec<Tag>) -> Result<Vec<Tag>, IdentityRefusal> {
     let mut next = tags.to_vec();
     for tag in new {
@@ -22,13 +21,13 @@ pub(super) fn with(tags: &[Tag], new: Vec<Tag>) -> Result<Vec<Tag>, IdentityRefu
     if next.len() > tags.len().max(limits::TAGS_PER_IDENTITY) { Err(IdentityRefusal::TagQuota) } else { Ok(next) }
 }
 
-/// The tags without those of the keys.
+/// Returns `tags` without the given keys.
 pub(super) fn without(tags: &[Tag], keys: &[Arc<str>]) -> Vec<Tag> {
     let goes = |tag: &Tag| keys.iter().any(|key| key.eq_ignore_ascii_case(&tag.key));
     tags.iter().filter(|tag| !goes(tag)).cloned().collect()
 }
 
-/// Returns whether no key comes twice.
+/// Returns `true` if there are no duplicate keys.
 pub(super) fn are_unique(tags: &[Tag]) -> bool {
     let comes_before = |place: usize, key: &str| tags.iter().take(place).any(|tag| tag.key.eq_ignore_ascii_case(key));
     !tags.iter().enumerate().any(|(place, tag)| comes_before(place, &tag.key))

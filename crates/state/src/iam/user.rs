@@ -1,4 +1,4 @@
-//! Users.
+//! IAM users.
 
 use std::sync::Arc;
 
@@ -9,40 +9,36 @@ use super::tags;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// A user.
 #[derive(Clone, PartialEq, Eq)]
 pub struct User {
-    /// The record's number; another one with each name and path, so that what was granted to an ARN before it came to
-    /// be this user's can be told apart.
+    /// The record's UID. It changes on every rename or path change, which identifies grants that were made to the ARN
+    /// before this user had it.
     pub uid: u64,
-    /// The account.
     pub account: AccountId,
-    /// The user's id, which is never given to another.
+    /// Never reused.
     pub id: UniqueId,
-    /// The user's path.
     pub path: IamPath,
-    /// Unique in the account, also ignoring case.
+    /// Unique within the account, ignoring case.
     pub name: UserName,
-    /// Time when the user was made.
     pub created: Timestamp,
-    /// The permissions boundary: the most that the user's policies can allow.
+    /// The permissions boundary, which limits what the user's policies can allow.
     pub boundary: Option<PolicyRef>,
-    /// Inline and attached policies, without those of groups.
+    /// The user's own inline and attached policies, excluding those of its groups.
     pub permissions: Permissions,
-    /// The groups that it is in, in the order of their ids.
+    /// The user's groups, sorted by ID.
     pub groups: Vec<UniqueId>,
-    /// Each key once, ignoring case.
+    /// Tag keys are unique, ignoring case.
     pub tags: Vec<Tag>,
-    /// Log index of the last change of the user, or of what it can authenticate itself with.
+    /// The log index of the last change to the user or its credentials.
     pub changed_at: u64,
-    /// Log index at which its sessions were last revoked: those that were begun on an older state are over.
+    /// The log index of the last session revocation. Sessions issued on an earlier state are invalid.
     pub sessions_revoked_at: u64,
 }
 
 debug_as_name!(User);
 
 impl User {
-    /// The user as the caller of a request.
+    /// Returns the principal for this user's requests.
     pub fn principal(&self) -> Principal {
         let Self { account, id, path, name, .. } = self;
         let user = UserPrincipal { account: *account, id: *id, path: path.clone(), name: name.clone() };

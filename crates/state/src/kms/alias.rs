@@ -1,4 +1,4 @@
-//! Aliases: names of keys, unique in the account and the region.
+//! Key aliases, which are unique within an account and region.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -13,59 +13,50 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// A name of a key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Alias {
-    /// The record's number.
     pub uid: u64,
-    /// Account and region.
     pub namespace: Namespace,
-    /// With `alias/` in front.
+    /// Includes the `alias/` prefix.
     pub name: AliasName,
-    /// The key that it names.
+    /// The target key.
     pub key: KeyId,
-    /// Time when the alias was made.
     pub created: Timestamp,
-    /// Time when the alias last got another key, or was made.
+    /// When the alias was created or last retargeted.
     pub updated: Timestamp,
-    /// Log index of the last change.
+    /// The log index of the last change.
     pub changed_at: u64,
 }
 
-/// A new alias.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CreateAlias {
-    /// Account and region of the request.
     pub namespace: Namespace,
-    /// None of the service's own.
+    /// Must not be reserved for the service.
     pub name: AliasName,
-    /// The key, resolved by the proposer; gone by now means Conflict.
+    /// Resolved by the proposer. The command fails with `Conflict` if the key no longer exists.
     pub key: KeyId,
 }
 
-/// Another key for an alias.
+/// Points an alias at a different key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct UpdateAlias {
-    /// Account and region of the request.
     pub namespace: Namespace,
-    /// The alias; gone or changed by now means Conflict.
+    /// The command fails with `Conflict` if the alias has since been deleted or changed.
     pub name: AliasName,
-    /// The key, resolved by the proposer; gone by now means Conflict.
+    /// Resolved by the proposer. The command fails with `Conflict` if the key no longer exists.
     pub key: KeyId,
 }
 
-/// The end of an alias.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DeleteAlias {
-    /// Account and region of the request.
     pub namespace: Namespace,
-    /// The alias; gone or changed by now means Conflict.
+    /// The command fails with `Conflict` if the alias has since been deleted or changed.
     pub name: AliasName,
 }
 
 debug_as_name!(Alias, CreateAlias, UpdateAlias, DeleteAlias);
 
-/// All aliases, and what they are found by.
+/// All aliases, indexed by name and by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Aliases {
     pub(crate) by_uid: Table<Alias>,
@@ -78,7 +69,7 @@ impl Aliases {
         self.by_uid.get(self.by_name.get(namespace)?.get(name)?)
     }
 
-    /// Adds an alias whose name is free, or puts it in the place of itself as it was.
+    /// Inserts or replaces an alias. No other alias may have its name.
     fn put(&mut self, alias: Alias) {
         if let Some(before) = self.by_uid.get(&alias.uid).cloned() {
             self.remove(&before);
@@ -87,7 +78,7 @@ impl Aliases {
         self.by_uid.put(alias);
     }
 
-    /// Lets aliases be found that were loaded.
+    /// Rebuilds the indexes after loading.
     pub(crate) fn index(&mut self) {
         self.by_uid.clone().values().for_each(|alias| self.enter(alias));
     }
@@ -118,7 +109,7 @@ impl Aliases {
         self.by_key.get(key).map_or(0, OrdSet::len)
     }
 
-    /// Returns whether the indexes by name and by key hold exactly these aliases.
+    /// Returns `true` if the indexes match the records exactly.
     pub(crate) fn are_found(&self) -> bool {
         let is_found = |(uid, alias): (&u64, &Arc<Alias>)| {
             let name = (alias.namespace.clone(), alias.name.clone());
@@ -136,17 +127,16 @@ impl Aliases {
 }
 
 impl State {
-    /// The alias of that name.
     pub fn alias(&self, namespace: &Namespace, name: &AliasName) -> Option<&Arc<Alias>> {
         self.keys.aliases.of_name(namespace, name)
     }
 
-    /// The key that an alias names.
+    /// Returns the key that an alias points to.
     pub fn key_of_alias(&self, namespace: &Namespace, name: &AliasName) -> Option<&Arc<EncryptionKey>> {
         self.keys.by_id.get(&self.alias(namespace, name)?.key)
     }
 
-    /// The aliases of an account in a region behind a name, in the order of their names.
+    /// Returns the aliases of an account and region in name order, starting after `after`.
     pub fn aliases<'a>(
         &'a self,
         namespace: &Namespace,
@@ -157,7 +147,7 @@ impl State {
         names.into_iter().flatten().filter_map(|(_, uid)| self.keys.aliases.by_uid.get(uid))
     }
 
-    /// The aliases of a key behind a name, in the order of regions and names.
+    /// Returns a key's aliases, ordered by region and name, starting after `after`.
     pub fn aliases_of<'a>(
         &'a self,
         key: &KeyId,
@@ -211,7 +201,8 @@ impl State {
         Ok(Applied::KeyChanged { key: alias.key })
     }
 
-    /// Has decisions on a key be made again whose aliases have changed: policies may look at them.
+    /// Invalidates earlier authorization decisions on a key whose aliases have changed, because policy conditions may
+    /// reference them.
     fn note_renamed(&mut self, index: u64, key: KeyId) {
         let Some(key) = self.keys.by_id.get(&key) else { return };
         let narrowed_at = if key.policy_looks_at_labels() { index } else { key.narrowed_at };
@@ -219,20 +210,20 @@ impl State {
         self.put_key(next);
     }
 
-    /// Adds an alias whose name is free.
+    /// Adds an alias. The name must be available.
     pub(super) fn add_alias(&mut self, index: u64, namespace: Namespace, name: AliasName, key: KeyId) {
         let uid = self.draw_uid();
         let alias = Alias { uid, namespace, name, key, created: self.time, updated: self.time, changed_at: index };
         self.keys.aliases.put(alias);
     }
 
-    /// Takes its names from a key that is gone.
+    /// Removes the aliases of a destroyed key.
     pub(super) fn drop_aliases_of(&mut self, key: &KeyId) {
         let names: Vec<_> = self.aliases_of(key, None).cloned().collect();
         names.iter().for_each(|alias| self.keys.aliases.remove(alias));
     }
 
-    /// Refuses a key that customers may not name, also if it has the name already.
+    /// Checks that a customer alias may point to `key`. This applies even if the alias already points to it.
     fn must_take_names(&self, namespace: &Namespace, key: KeyId) -> Result<(), Refusal> {
         let found = self.keys.by_id.get(&key).filter(|key| key.is_found_in(namespace)).ok_or(Refusal::Conflict)?;
         if found.manager == KeyManager::Service {
@@ -244,7 +235,7 @@ impl State {
         Ok(())
     }
 
-    /// Refuses a name that customers may not give, to a key that may not have one more.
+    /// Checks that `name` is not reserved and that `key` can take another alias.
     fn can_be_named(&self, namespace: &Namespace, name: &AliasName, key: KeyId) -> Result<(), Refusal> {
         if name.is_reserved() {
             return Err(KeyRefusal::AliasReserved.into());

@@ -1,13 +1,13 @@
-//! The index of a key's grants by the uses that they permit.
+//! An index of a key's grants by the uses that they permit.
 //!
-//! A principal may have tens of thousands of grants on a key, each for another encryption context. So grants are put
-//! into groups, by all that a use can be asked for: the principal, and the constraint that the use has to meet. A use
-//! looks into the few groups that would permit it.
+//! A principal may have tens of thousands of grants on one key, each for a different encryption context. Grants are
+//! therefore grouped by everything that can be derived from a request: the grantee and the constraint to satisfy. A
+//! lookup searches only the few groups that could permit the request.
 //!
-//! The pairs of a constraint that only have to be in the context cannot be guessed from it. They are found one by one:
-//! for each beginning of such a constraint there is a group too, and the search goes on only where there is one.
+//! The pairs of a subset constraint cannot be derived directly from the request's context, so they are matched one at a
+//! time. Every prefix of such a constraint has its own group, and the search only descends into prefixes that exist.
 //!
-//! A group is known by a hash. A grant that is found is compared with the use itself.
+//! Groups are identified by hash, so each candidate grant is checked against the request itself.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -20,22 +20,21 @@ use super::grant::{Grant, GrantConstraints, GrantOperation, GrantTerms};
 use crate::state::State;
 use crate::store::table::Table;
 
-/// Steps of one look at the index.
+/// The cost of one index lookup, in evaluation steps.
 const STEPS_PER_LOOK: u64 = 256;
 
 /// A use of a key that a grant may permit.
 #[derive(Clone, Copy, Debug)]
 pub struct GrantUse<'a> {
-    /// The operation.
     pub operation: GrantOperation,
-    /// The encryption context; a missing one counts as empty.
+    /// The encryption context. `None` counts as empty.
     pub context: Option<&'a BTreeMap<String, String>>,
-    /// Terms of the grant that is to be made, which may permit no more than the one by which it is made.
+    /// For `CreateGrant`, the new grant. It must not permit more than the grant that authorizes it.
     pub granting: Option<&'a GrantTerms>,
 }
 
 impl GrantUse<'_> {
-    /// Returns whether a grant of these terms permits the use.
+    /// Returns `true` if a grant with `terms` permits this use.
     pub fn is_permitted_by(&self, terms: &GrantTerms) -> bool {
         let gives_no_more = |new: &GrantTerms| {
             let is_free = terms.constraints == GrantConstraints::default();
@@ -47,7 +46,7 @@ impl GrantUse<'_> {
             && self.granting.is_none_or(gives_no_more)
     }
 
-    /// The operations that a grant must permit.
+    /// Returns the bit mask of the operations that a grant must permit.
     fn operations(&self) -> u16 {
         bits(&[self.operation]) | self.granting.map_or(0, |new| bits(&new.operations))
     }
@@ -57,12 +56,12 @@ const fn has_context(operation: GrantOperation) -> bool {
     !matches!(operation, GrantOperation::CreateGrant | GrantOperation::RetireGrant | GrantOperation::DescribeKey)
 }
 
-/// Operations as bits, at the places of their numbers.
+/// Returns a bit mask of `operations`, indexed by discriminant.
 fn bits(operations: &[GrantOperation]) -> u16 {
     operations.iter().fold(0, |bits, operation| bits | 1 << (*operation as u8))
 }
 
-/// A pair of an encryption context.
+/// A key-value pair of an encryption context.
 type Pair<'a> = (&'a str, &'a str);
 
 fn pairs(of: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<Pair<'_>> {
@@ -72,22 +71,22 @@ fn pairs(of: &BTreeMap<Arc<str>, Arc<str>>) -> Vec<Pair<'_>> {
 /// A group of a principal's grants.
 #[derive(Clone, Copy, Hash)]
 enum Group<'a> {
-    /// Grants of operations that have no encryption context.
+    /// Grants for operations that take no encryption context.
     WithoutContext,
-    /// Grants by which others may be made, by their constraints.
+    /// Grants that permit `CreateGrant`, by their constraints.
     Making(&'a GrantConstraints),
-    /// Grants that are good for every context.
+    /// Grants that accept any context.
     Free,
-    /// Grants for one context.
+    /// Grants that require exactly this context.
     Equals(&'a [Pair<'a>]),
-    /// Grants for every context that has these pairs.
+    /// Grants that accept any context containing these pairs.
     Subset(&'a [Pair<'a>]),
-    /// Grants for contexts that have these pairs and others behind them.
+    /// Grants whose subset constraint has these pairs as a proper prefix.
     Begins(&'a [Pair<'a>]),
 }
 
 impl Group<'_> {
-    /// The same number for the same group, for as long as the process runs.
+    /// Returns the group's hash, which is stable for the lifetime of the process.
     fn of(self, grantee: &str) -> u64 {
         let mut hasher = DefaultHasher::new();
         (grantee, self).hash(&mut hasher);
@@ -95,7 +94,7 @@ impl Group<'_> {
     }
 }
 
-/// Groups with their grants: the number of the group, the grant's operations, and its own number.
+/// A set of (group hash, operation mask, grant UID) entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct GrantUses(OrdSet<(u64, u16, u64)>);
 
@@ -113,7 +112,7 @@ impl GrantUses {
     }
 }
 
-/// The groups that a grant of these terms is in.
+/// Returns the groups that a grant with `terms` belongs to.
 fn groups(terms: &GrantTerms) -> Vec<u64> {
     let GrantTerms { grantee, operations, constraints, .. } = terms;
     let mut groups = Vec::new();
@@ -130,7 +129,7 @@ fn groups(terms: &GrantTerms) -> Vec<u64> {
     match (constraints.subset.as_ref().filter(|pairs| !pairs.is_empty()), &constraints.equals) {
         (None, None) => add(Group::Free),
         (subset, Some(equals)) => {
-            // Otherwise no context meets both.
+            // If `equals` does not include `subset`, no context satisfies both.
             if subset.is_none_or(|subset| subset.iter().all(|(key, value)| equals.get(key) == Some(value))) {
                 add(Group::Equals(&pairs(equals)));
             }
@@ -144,13 +143,13 @@ fn groups(terms: &GrantTerms) -> Vec<u64> {
     groups
 }
 
-/// One search for a grant.
+/// A search for a grant that permits a use.
 struct Search<'s, 'u> {
     uses: &'s OrdSet<(u64, u16, u64)>,
     grants: &'s Table<Grant>,
     grantee: &'u str,
     wanted: &'u GrantUse<'u>,
-    /// The lowest number that counts.
+    /// The lowest grant UID to consider.
     first: u64,
     steps: &'u Steps,
 }
@@ -172,13 +171,13 @@ impl<'s> Search<'s, '_> {
         }
     }
 
-    /// A grant of a group.
+    /// Searches one group.
     fn of(&self, group: Group<'_>) -> Option<&'s Arc<Grant>> {
         let (group, needed) = (group.of(self.grantee), self.wanted.operations());
         let (mut operations, mut first) = (needed, self.first);
         while let Some((_, found, uid)) = self.look(group, operations, first) {
             if found != operations {
-                // The first grant with other operations. Its number may be too low.
+                // This is the first entry with a different operation mask. Its UID may be below `self.first`.
                 (operations, first) = (found, self.first);
             }
             if found & needed != needed {
@@ -188,14 +187,14 @@ impl<'s> Search<'s, '_> {
                 if *grant.terms.grantee == *self.grantee && self.wanted.is_permitted_by(&grant.terms) {
                     return Some(grant);
                 }
-                // Another group has the same hash.
+                // Hash collision with another group.
                 first = uid.checked_add(1)?;
             }
         }
         None
     }
 
-    /// A grant for some of the pairs, which all come behind those in `begun`.
+    /// Searches for a subset constraint that consists of `begun` followed by some of `pairs`.
     fn of_parts<'c>(&self, begun: &mut Vec<Pair<'c>>, pairs: &[Pair<'c>]) -> Option<&'s Arc<Grant>> {
         self.look(Group::Begins(begun).of(self.grantee), 0, 0)?;
         for (place, pair) in pairs.iter().enumerate() {
@@ -210,7 +209,8 @@ impl<'s> Search<'s, '_> {
         None
     }
 
-    /// The next entry of a group, from one on; `None` also when the steps are spent.
+    /// Returns the first entry of `group` at or after the given position. Returns `None` if there is none or the step
+    /// budget is exhausted.
     fn look(&self, group: u64, operations: u16, uid: u64) -> Option<(u64, u16, u64)> {
         self.steps.take(STEPS_PER_LOOK);
         let next = self.uses.range((group, operations, uid)..).next().copied();
@@ -219,8 +219,8 @@ impl<'s> Search<'s, '_> {
 }
 
 impl State {
-    /// A grant of a key that permits a principal a use. Only grants with a number above `after` count. `None` also when
-    /// the steps do not suffice to find one.
+    /// Finds a grant on `key` that permits `grantee` the `wanted` use, considering only UIDs greater than `after`. Also
+    /// returns `None` if the step budget runs out first.
     pub fn permitting_grant(
         &self,
         key: &KeyId,

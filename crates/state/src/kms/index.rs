@@ -1,4 +1,4 @@
-//! Indexes of keys, beside the map by id.
+//! Secondary indexes of encryption keys.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use super::key::{EncryptionKey, KeyManager};
 use crate::state::State;
 use crate::store::multimap::merged;
 
-/// Indexes that are made of the keys, and kept nowhere else.
+/// Indexes that are derived from the keys and not persisted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyIndex {
-    /// The keys of an account in a region, and those that are found in every one.
+    /// Keys by account and region. A region of `None` holds the keys that are visible in all regions.
     listed: OrdMap<(AccountId, Option<Region>), OrdSet<KeyId>>,
-    /// Keys of `listed` that the service manages.
+    /// The service-managed keys among `listed`.
     of_service: OrdMap<(AccountId, Option<Region>), OrdSet<KeyId>>,
-    /// Keys with a deletion window, by its end.
+    /// Keys pending deletion, by deletion date.
     going: OrdSet<(Timestamp, KeyId)>,
-    /// Keys that rotate by themselves, by the next time.
+    /// Keys with automatic rotation, by next rotation time.
     rotating: OrdSet<(Timestamp, KeyId)>,
 }
 
@@ -63,7 +63,7 @@ impl KeyIndex {
 }
 
 impl State {
-    /// The keys that an account finds in a region, behind an id, in the order of their ids.
+    /// Returns the keys that are visible in `namespace` in ID order, starting after `after`.
     pub fn keys_in<'a>(
         &'a self,
         namespace: &Namespace,
@@ -78,30 +78,30 @@ impl State {
         ids.filter_map(|id| self.keys.by_id.get(id))
     }
 
-    /// The keys of an account in all regions.
+    /// Returns an account's keys in all regions.
     pub(super) fn keys_of(&self, account: AccountId) -> impl Iterator<Item = &Arc<EncryptionKey>> {
         let places = self.keys.index.listed.range((account, None)..).take_while(move |((of, _), _)| *of == account);
         places.flat_map(|(_, ids)| ids).filter_map(|id| self.keys.by_id.get(id))
     }
 
-    /// The keys whose deletion windows end at that moment or before, the first one first.
+    /// Returns the keys whose deletion windows have expired by `at`, earliest first.
     pub fn keys_due(&self, at: Timestamp) -> impl Iterator<Item = KeyId> {
         self.keys.index.going.range(..=(at, KeyId([u8::MAX; 16]))).map(|(_, id)| *id)
     }
 
-    /// The keys whose rotations are due at that moment, the first one first.
+    /// Returns the keys whose automatic rotation is due by `at`, earliest first.
     pub fn rotations_due(&self, at: Timestamp) -> impl Iterator<Item = KeyId> {
         self.keys.index.rotating.range(..=(at, KeyId([u8::MAX; 16]))).map(|(_, id)| *id)
     }
 
-    /// Number of keys that an account manages in a region.
+    /// Counts the customer managed keys in `namespace`.
     pub(super) fn customer_key_count(&self, namespace: &Namespace) -> usize {
         let place = (namespace.account, Some(namespace.region.clone()));
         let count = |keys: &OrdMap<_, OrdSet<KeyId>>| keys.get(&place).map_or(0, OrdSet::len);
         count(&self.keys.index.listed).saturating_sub(count(&self.keys.index.of_service))
     }
 
-    /// Adds a key, or puts it in the place of itself as it was.
+    /// Inserts or replaces a key and updates the indexes.
     pub(crate) fn put_key(&mut self, key: EncryptionKey) {
         let key = Arc::new(key);
         if let Some(before) = self.keys.by_id.put(key.clone()) {

@@ -6,7 +6,7 @@ use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 
 impl State {
-    /// Keys, aliases, grants and destroyed keys are found by what their indexes say, and nothing else is.
+    /// Checks that the indexes of keys, aliases, grants and destroyed keys match their records exactly.
     pub(crate) fn invariant_keys_are_found(&self) -> Result<(), BrokenInvariant> {
         let holds = |holds, kind, why| require(holds, || RecordKey::single(kind), why);
         let is_indexed = self.keys.index == KeyIndex::of_keys(self.keys.by_id.values());

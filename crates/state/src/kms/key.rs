@@ -1,4 +1,4 @@
-//! An encryption key.
+//! The record of a KMS encryption key.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,122 +9,112 @@ use crate::iam::Document;
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// The manager of a key.
+/// Who manages a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyManager {
-    /// The service itself (`KeyManager` AWS). No caller can change the key.
+    /// The service (`KeyManager` is `AWS`). Callers cannot modify the key.
     #[default]
     Service,
-    /// The account that it belongs to (`KeyManager` CUSTOMER).
+    /// The owning account (`KeyManager` is `CUSTOMER`).
     Customer,
 }
 
-/// The permitted use of a key, as of its last change.
+/// The key state, as of the key's last change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyState {
-    /// All uses.
     #[default]
     Enabled,
-    /// No use until the key is enabled again.
+    /// Unusable until it is enabled again.
     Disabled,
-    /// No use. The key's material is destroyed when the window ends.
+    /// Unusable. The key material is destroyed when the deletion window expires.
     PendingDeletion {
-        /// The end of the window.
+        /// The deletion date.
         ends: Timestamp,
-        /// Length of the window, as asked for.
+        /// The requested length of the window.
         window_days: u32,
     },
 }
 
-/// The automatic rotation of a key.
+/// A key's automatic rotation settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyRotation {
-    /// Days from one rotation to the next.
     pub period_days: u32,
-    /// Time of the last automatic rotation; before the first one, time when automatic rotation was switched on.
+    /// The time of the last automatic rotation or, before the first one, when automatic rotation was enabled.
     pub counted_from: Timestamp,
 }
 
 impl KeyRotation {
-    /// Time when the next rotation is due.
+    /// Returns when the next rotation is due.
     pub const fn next(&self) -> Timestamp {
         self.counted_from.plus_days(self.period_days)
     }
 }
 
-/// The reason for a rotation of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RotationKind {
-    /// The period was over.
+    /// The rotation period elapsed.
     Automatic,
-    /// RotateKeyOnDemand.
+    /// `RotateKeyOnDemand`.
     OnDemand,
 }
 
-/// A rotation that took place.
+/// A completed rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MaterialRotation {
-    /// Time of the rotation.
     pub at: Timestamp,
-    /// Reason for the rotation.
     pub kind: RotationKind,
 }
 
-/// An encryption key with all its material.
+/// An encryption key with all versions of its key material.
 ///
-/// All keys are symmetric, made here, for encryption, and of one region each but for the one that the cluster was
-/// started with.
+/// All keys are symmetric encryption keys that the cluster generated. All are single-region, except for the default key
+/// created at bootstrap.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EncryptionKey {
-    /// The record's number.
     pub uid: u64,
-    /// The key's id.
     pub id: KeyId,
-    /// The account that owns it.
     pub account: AccountId,
-    /// The key's region; absent for the key of the bootstrap, which is found in every region.
+    /// `None` for the default key created at bootstrap, which is visible in all regions.
     pub region: Option<Region>,
-    /// The manager of the key.
     pub manager: KeyManager,
-    /// The permitted use of the key.
     pub state: KeyState,
-    /// Time when the key was made.
     pub created: Timestamp,
-    /// The description; may be empty.
+    /// May be empty.
     pub description: Arc<str>,
-    /// The key's policy, as given; absent for a key of the service, since no caller gives one.
+    /// The key policy as submitted. `None` for a service-managed key, because no caller provides one.
     pub policy: Option<Document>,
-    /// Each key once, in the order in which they came.
+    /// In insertion order, with unique tag keys.
     pub tags: Vec<Tag>,
-    /// The automatic rotation; absent while it is off.
+    /// `None` while automatic rotation is disabled.
     pub rotation: Option<KeyRotation>,
-    /// Material 1, 2, ..., each sealed under a barrier term; the last one encrypts.
+    /// The key material versions, starting with version 1, each encrypted under a barrier key term. The last one is
+    /// used for encryption.
     pub material: Vec<Arc<[u8]>>,
-    /// The newest rotations, the last of them for the last material. The first material has no rotation.
+    /// The most recent rotations. The last entry corresponds to the last key material version. The first version has no
+    /// entry.
     pub rotations: Vec<MaterialRotation>,
-    /// Log index of the last change, or of the end of one of its grants. Its aliases are not its own.
+    /// The log index of the last change, including the removal of a grant. Alias changes do not count.
     pub changed_at: u64,
-    /// Log index of the last change that may take access from any principal: a disabled key, other material, another
-    /// policy, other tags or aliases under a policy that looks at them, or the end of a grant that `ended_grants` no
-    /// longer holds.
+    /// The log index of the last change that may have revoked access from any principal: disabling the key, rotating
+    /// it, replacing its policy, changing tags or aliases that its policy references, or removing a grant that has
+    /// since been evicted from `ended_grants`.
     pub narrowed_at: u64,
-    /// Log index of the last change of the tags or the aliases, which policies of users and roles may look at.
+    /// The log index of the last tag or alias change. User and role policies may reference either.
     pub tagged_at: u64,
-    /// The last grants that ended, one for each grantee, the newest at the end.
+    /// The most recently revoked or retired grants, one per grantee, oldest first.
     pub ended_grants: Vec<EndedGrant>,
 }
 
-/// A grant that has ended. Decisions from before its end are checked against it.
+/// A revoked or retired grant. Commands that were authorized before its removal are checked against it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndedGrant {
-    /// Principal that had the grant.
     pub grantee: Arc<str>,
-    /// Log index of the end.
+    /// The log index of the removal.
     pub at: u64,
 }
 
 impl EndedGrant {
-    /// Returns whether a principal may have had the grant, also through its role or its account.
+    /// Returns `true` if the grant may have applied to `principal`, directly or through its role or account.
     fn may_be_of(&self, principal: &Principal) -> bool {
         let of_account = !self.grantee.starts_with("arn:") || self.grantee.ends_with(":root");
         let of_role = || match principal {
@@ -136,12 +126,12 @@ impl EndedGrant {
 }
 
 impl EncryptionKey {
-    /// Returns whether the key may encrypt and decrypt.
+    /// Returns `true` if the key may encrypt and decrypt.
     pub const fn is_enabled(&self) -> bool {
         matches!(self.state, KeyState::Enabled)
     }
 
-    /// End of the deletion window, while one is set.
+    /// Returns the deletion date if the key is pending deletion.
     pub const fn deletion_date(&self) -> Option<Timestamp> {
         match self.state {
             KeyState::PendingDeletion { ends, .. } => Some(ends),
@@ -149,17 +139,17 @@ impl EncryptionKey {
         }
     }
 
-    /// The number of the material that encrypts.
+    /// Returns the number of the key material version that is used for encryption.
     pub fn newest_material(&self) -> u32 {
         u32::try_from(self.material.len()).unwrap_or(u32::MAX)
     }
 
-    /// The material of that number, from 1, as it is sealed.
+    /// Returns the encrypted key material with this version number. Versions start at 1.
     pub fn material_numbered(&self, number: u32) -> Option<&Arc<[u8]>> {
         self.material.get(usize::try_from(number.checked_sub(1)?).ok()?)
     }
 
-    /// Rotations with the numbers of the materials that they brought, the oldest first.
+    /// Returns the rotations with the key material version that each one created, oldest first.
     pub fn rotated(&self) -> impl DoubleEndedIterator<Item = (u32, MaterialRotation)> {
         let first = self.material.len().saturating_sub(self.rotations.len());
         self.rotations.iter().enumerate().map(move |(at, rotation)| {
@@ -168,18 +158,18 @@ impl EncryptionKey {
         })
     }
 
-    /// Time of the next automatic rotation. A key that is disabled or pending deletion has none.
+    /// Returns the time of the next automatic rotation. A key that is disabled or pending deletion has none.
     pub fn next_rotation(&self) -> Option<Timestamp> {
         self.rotation.filter(|_| self.is_enabled()).map(|rotation| rotation.next())
     }
 
-    /// Returns whether a principal has lost no use of the key since a log index.
+    /// Returns `true` if `principal` cannot have lost any access to the key since `decided_at`.
     ///
-    /// A change that adds access or only describes the key is no reason to decide again, and neither is the end of
-    /// another principal's grant: a stream of such changes would keep writes under the key from ever being applied.
+    /// Changes that only add access or only affect metadata do not require authorizing again, and neither does the
+    /// removal of another principal's grant. Otherwise a stream of such changes could starve writes under the key.
     pub(crate) fn is_usable_as_since(&self, principal: &Principal, decided_at: u64) -> bool {
         let tags_hold = match principal {
-            // Of root the policy of the key decides, and whether that looks at tags is known.
+            // Only the key policy applies to root, and `narrowed_at` already covers the tags that it references.
             Principal::Root(_) | Principal::System => true,
             Principal::User(_) | Principal::Session(_) => self.tagged_at <= decided_at,
         };
@@ -187,7 +177,7 @@ impl EncryptionKey {
         self.narrowed_at <= decided_at && tags_hold && ended_since.all(|grant| !grant.may_be_of(principal))
     }
 
-    /// Notes the end of a grant.
+    /// Records that a grant to `grantee` was removed at the log index `at`.
     pub(super) fn note_ended_grant(&mut self, grantee: Arc<str>, at: u64) {
         self.ended_grants.retain(|ended| ended.grantee != grantee);
         self.ended_grants.push(EndedGrant { grantee, at });
@@ -197,22 +187,22 @@ impl EncryptionKey {
         }
     }
 
-    /// Returns whether the key's policy may look at tags or aliases.
+    /// Returns `true` if the key policy may reference tags or aliases.
     pub(super) fn policy_looks_at_labels(&self) -> bool {
         let looks = |policy: &str| {
             let policy = policy.to_ascii_lowercase();
-            // An escape may spell it in another way.
+            // A JSON escape could spell the condition key differently.
             policy.contains('\\') || policy.contains("resourcetag") || policy.contains("resourcealiases")
         };
         self.policy.as_ref().is_some_and(|policy| looks(policy.text()))
     }
 
-    /// Place where the key is found.
+    /// Returns the account and region in which the key is visible.
     pub(crate) fn place(&self) -> (AccountId, Option<Region>) {
         (self.account, self.region.clone())
     }
 
-    /// Returns whether requests of an account in a region may name the key.
+    /// Returns `true` if requests in `namespace` can refer to the key.
     pub fn is_found_in(&self, namespace: &Namespace) -> bool {
         self.account == namespace.account && self.region.as_ref().is_none_or(|region| *region == namespace.region)
     }

@@ -1,6 +1,6 @@
-//! The life of a key: which changes there are, and in which state of the key each is refused.
+//! The key lifecycle: the changes to a key, and the key states in which each is allowed.
 //!
-//! The rules are those of AWS's table of key states (KMS Developer Guide, "Key states of AWS KMS keys").
+//! The rules follow the table in the AWS KMS Developer Guide, "Key states of AWS KMS keys".
 
 use types::{KeyId, Principal, Tag, limits};
 
@@ -15,7 +15,7 @@ impl State {
     pub(crate) fn create_key(&mut self, index: u64, command: CreateKey) -> Outcome {
         let CreateKey { namespace, key, material, manager, alias, .. } = command;
         if self.keys.by_id.contains_key(&key) || self.destroyed_key(&key).is_some() || self.cluster.is_none() {
-            // The proposer draws another id, and nothing is there before the cluster.
+            // The proposer retries with a new ID. No key may be created before bootstrap.
             return Err(Refusal::Conflict);
         }
         let taken = alias.as_ref().is_some_and(|alias| self.alias(&namespace, alias).is_some());
@@ -27,7 +27,7 @@ impl State {
             (Some(_), KeyManager::Customer) if taken => return Err(KeyRefusal::AliasExists.into()),
             _ => {}
         }
-        // The service makes its own keys by itself, so they do not count.
+        // Service-managed keys are created automatically, so they do not count against the quota.
         if manager == KeyManager::Customer && self.customer_key_count(&namespace) >= self.quota(Quota::KeysPerRegion) {
             return Err(KeyRefusal::KeyQuota.into());
         }
@@ -123,13 +123,13 @@ impl State {
         Ok(applied)
     }
 
-    /// Refuses a policy that is longer than may be, and than the one before.
+    /// Rejects a policy that exceeds both the quota and the size of the previous policy.
     fn must_be_short(&self, policy: &str, before: usize) -> Result<(), KeyRefusal> {
         let most = self.quota(Quota::KeyPolicyBytes).max(before);
         if policy.len() > most { Err(KeyRefusal::PolicyTooLong) } else { Ok(()) }
     }
 
-    /// Gives a key new material.
+    /// Adds a new key material version to `key`.
     fn rotate(&self, key: &mut EncryptionKey, rotate: RotateKey) -> Result<(), Refusal> {
         let RotateKey { number, material, kind } = rotate;
         let count = key.rotations.iter().filter(|rotation| rotation.kind == RotationKind::OnDemand).count();
@@ -156,16 +156,16 @@ impl State {
         Ok(())
     }
 
-    /// Returns whether a key exists and has not changed since a decision that rests on it.
+    /// Returns `true` if the key exists and is unchanged since `decided_at`.
     pub(crate) fn key_unchanged_since(&self, id: &KeyId, principal: &Principal, decided_at: u64) -> bool {
         self.keys.by_id.get(id).is_some_and(|key| {
-            // Aliases are given in parallel, and to most policies they are nothing.
+            // Aliases are often created concurrently, and most policies do not reference them.
             let labels_hold = key.tagged_at <= decided_at || !self.asks_of_keys(principal);
             key.changed_at <= decided_at && key.narrowed_at <= decided_at && labels_hold
         })
     }
 
-    /// Refuses a write of a value under a key that may not be used.
+    /// Rejects a write under a key that is not enabled.
     pub(crate) fn must_be_enabled(&self, id: &KeyId) -> Result<(), Refusal> {
         let key = self.keys.by_id.get(id).ok_or(Refusal::Conflict)?;
         match key.state {
@@ -176,16 +176,14 @@ impl State {
     }
 }
 
-/// The states in which a customer's key takes a change.
+/// The key states in which a change to a customer managed key is allowed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Takes {
-    /// In every state.
     Always,
-    /// Unless it is about to go.
+    /// Unless the key is pending deletion.
     UntilDeletion,
-    /// Only while it is enabled.
     WhileEnabled,
-    /// Only while it is about to go.
+    /// Only while the key is pending deletion.
     BeforeDeletion,
 }
 
@@ -203,10 +201,11 @@ const fn takes(change: &KeyChange) -> Takes {
     }
 }
 
-/// Returns whether the change takes something from every principal that uses the key.
+/// Returns `true` if the change may revoke access from any principal that uses the key.
 const fn narrows(change: &KeyChange) -> bool {
     match change {
-        // A data key that is sealed under older material would be missed by the rewrap that has begun.
+        // Rotation counts because the rewrap job that it starts would miss a data key written later under the old
+        // material.
         KeyChange::Disable | KeyChange::ScheduleDeletion { .. } | KeyChange::Rotate(_) | KeyChange::Policy(_) => true,
         KeyChange::Description(_)
         | KeyChange::Enable
@@ -221,7 +220,7 @@ const fn narrows(change: &KeyChange) -> bool {
     }
 }
 
-/// Returns whether a key of the service takes the change: those that the service makes itself, and grants.
+/// Returns `true` if the change is allowed on a service-managed key: only the service's own maintenance and grants are.
 const fn service_keys_take(change: &KeyChange) -> bool {
     matches!(
         change,
@@ -247,7 +246,7 @@ fn permitted(key: &EncryptionKey, change: &KeyChange) -> Result<(), KeyRefusal> 
     }
 }
 
-/// The tags with others put over them: a known key keeps its place, new ones come behind.
+/// Returns `tags` merged with `new`. Existing keys keep their position, and new ones are appended.
 fn tagged(tags: &[Tag], new: Vec<Tag>, most: usize) -> Result<Vec<Tag>, KeyRefusal> {
     let mut next = tags.to_vec();
     for tag in new {

@@ -1,8 +1,8 @@
-//! Encryption keys that customers name, their aliases and grants, and what becomes of the wraps that they made.
+//! KMS state: encryption keys, their aliases and grants, and the rewrapping of their data keys.
 //!
-//! Here is the life of a key and nothing of its material, which comes sealed under a barrier term and is only kept.
-//! Every change of a key counts as a change of access: `apply` answers Conflict to what was decided on the key as it
-//! was, also to a write of a value that the key has wrapped the data key of.
+//! This module manages the key lifecycle. Key material arrives encrypted under a barrier key term and is stored as is.
+//! A change to a key is treated as a change of access: `apply` returns `Conflict` for commands that were authorized
+//! against the old key, including writes whose data key it wrapped.
 
 mod alias;
 mod command;

@@ -1,14 +1,14 @@
-//! The keys that a command was decided on, and whether they are still what they were.
+//! The encryption keys that a command depends on, and checks that they have not changed since it was authorized.
 //!
-//! Revoking access to a key makes every write void that was decided earlier: `apply` answers Conflict if the key has
-//! wrapped the data key of the write, or has unwrapped one for a secret that gets another key, and the service decides
-//! again. So nothing is written under a key, and no data key leaves it, after its disabling was acknowledged. An alias
-//! by which a request has named a key belongs to its basis too.
+//! Revoking access to a key invalidates every write that was authorized earlier. `apply` returns `Conflict` if the key
+//! wrapped the write's data key, or unwrapped one for a secret that is moving to another key, and the service then
+//! authorizes the request again. So once disabling a key has been acknowledged, nothing is written under it and no data
+//! key is moved away from it. An alias that the request used for a key is checked in the same way.
 //!
-//! A change that only gives access, or only describes, does not count, and neither does the end of another principal's
-//! grant, of which a key remembers the last ones: a stream of such changes would keep writes from ever being applied.
-//! Tags and aliases count for users and roles, and for root where the policy of the key looks at them. A command that
-//! changes the key itself is void after every other change of the key.
+//! Changes that only grant access or only affect metadata do not invalidate a write, and neither does revoking another
+//! principal's grant (a key retains its most recent revocations for this). Otherwise a stream of such changes could
+//! starve writes. Tag and alias changes count for users and roles, and for root if the key policy references them. A
+//! command that changes the key itself is invalidated by any other change to the key.
 
 use std::iter;
 
@@ -25,14 +25,14 @@ use crate::secrets::secret::SealedValue;
 use crate::state::State;
 
 impl State {
-    /// Returns whether the keys and aliases that a command was decided on are what they were at that index.
+    /// Returns `true` if the keys and aliases that `command` depends on are unchanged since `decided_at`.
     pub(crate) fn keys_unchanged_since(&self, command: &Command, principal: &Principal, decided_at: u64) -> bool {
         let key_of_secret_holds = match command {
             Command::PutSecretValue(command) => self.key_of_secret_unchanged_since(&command.target, decided_at),
             Command::UpdateSecret(command) if command.value.is_some() || command.kms_key_id.is_some() => {
                 self.key_of_secret_unchanged_since(&command.target, decided_at)
             }
-            // Nor are the regions that it is replicated to others than those that were seen.
+            // This also checks that the set of replica regions is the one that the proposer saw.
             Command::ReplicateSecretToRegions(command) => {
                 self.key_of_secret_unchanged_since(&command.target, decided_at)
             }
@@ -49,16 +49,16 @@ impl State {
             })
     }
 
-    /// Returns whether the aliases that a command changes, or by which its request has named keys, are what they were.
+    /// Returns `true` if the aliases that `command` modifies, or that its request used to refer to keys, are unchanged.
     fn aliases_unchanged_since(&self, command: &Command, principal: &Principal, decided_at: u64) -> bool {
         let holds = |namespace: &Namespace, name: Option<&AliasName>| {
             name.is_none_or(|name| self.alias_unchanged_since(namespace, name, decided_at))
         };
-        // A secret that is gone is refused for that.
+        // A missing secret is rejected by a separate check.
         let in_region_of = |secret: &SecretArn, name: Option<&AliasName>| {
             self.secret_by_arn(secret).is_none_or(|secret| holds(&secret.namespace, name))
         };
-        // To take a name from a key is a change of that key.
+        // Removing an alias from a key counts as a change to that key.
         let with_its_key = |namespace: &Namespace, name: &AliasName| {
             let key_holds = |key| self.key_unchanged_since(key, principal, decided_at);
             holds(namespace, Some(name)) && self.alias(namespace, name).is_some_and(|alias| key_holds(&alias.key))
@@ -84,33 +84,32 @@ impl State {
             })
     }
 
-    /// Returns whether the secret is under the same key as at that index, so that a value that was sealed then still
-    /// fits.
+    /// Returns `true` if the secret has the same key as at `decided_at`, so that a value encrypted then is still valid
+    /// for it.
     fn key_of_secret_unchanged_since(&self, secret: &SecretArn, decided_at: u64) -> bool {
         self.secret_by_arn(secret).is_none_or(|secret| secret.key_changed_at <= decided_at)
     }
 
-    /// Refuses a command that has a key wrap something which it may not wrap now.
+    /// Rejects a command that wraps a data key with a key that is not enabled.
     pub(crate) fn keys_of_values_are_enabled(&self, command: &Command) -> Result<(), Refusal> {
         if is_about_keys(command) { Ok(()) } else { keys_of(command).try_for_each(|key| self.must_be_enabled(key)) }
     }
 }
 
-/// The keys that a command uses.
+/// The encryption keys that a command uses.
 #[derive(Default)]
 pub(crate) struct Uses<'a> {
-    /// A key that it is about.
+    /// The key that the command operates on.
     named: Option<&'a KeyId>,
     value: Option<&'a SealedValue>,
     rewrap: Option<&'a VersionWraps>,
-    /// The replicas that it makes.
+    /// The replicas that the command creates.
     replicas: &'a [ReplicaRegion],
     for_replica: Option<&'a WrapForReplica>,
 }
 
-/// A command that has a key wrap something, or changes a key.
+/// A command that changes an encryption key or wraps something with one.
 pub(crate) trait UsesKeys {
-    /// The keys that the command uses.
     fn uses(&self) -> Uses<'_>;
 }
 
@@ -168,12 +167,12 @@ impl UsesKeys for UpdateAlias {
     }
 }
 
-/// Returns whether a command changes keys or their names, and has no key wrap anything.
+/// Returns `true` if `command` changes a key or alias rather than wrapping anything.
 const fn is_about_keys(command: &Command) -> bool {
     matches!(command, Command::ChangeKey(_) | Command::CreateAlias(_) | Command::UpdateAlias(_))
 }
 
-/// Keys that must be there for a command, as they were when it was decided.
+/// Returns the keys that must exist and be unchanged for `command` to apply.
 fn keys_of(command: &Command) -> impl Iterator<Item = &KeyId> {
     let Uses { named, value, rewrap, replicas, for_replica } = command.uses();
     let wraps = rewrap.into_iter().chain(replicas.iter().filter_map(|to| to.wraps.as_ref()));
@@ -185,7 +184,7 @@ fn sealing(value: &SealedValue) -> impl Iterator<Item = &KeyId> {
     iter::once(&value.key).chain(value.replica_wraps.iter().map(|wrap| &wrap.by.key))
 }
 
-/// The keys that have opened or wrapped a data key.
+/// Returns the keys that unwrapped or wrapped a data key.
 fn wrapping(wraps: &VersionWraps) -> impl Iterator<Item = &KeyId> {
     let opened = wraps.versions.iter().filter(|wrap| wrap.wrapped_key.is_some());
     iter::once(&wraps.by.key).chain(opened.map(|wrap| &wrap.from.key))

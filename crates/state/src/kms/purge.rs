@@ -1,7 +1,7 @@
-//! The destruction of keys: of their material, and so of all that it alone can open.
+//! Key destruction, which deletes the key material and so makes everything that only it can decrypt unreadable.
 //!
-//! A destroyed key leaves its id, its date and its log index behind, for a bounded number of keys. The log index tells
-//! from when on no log and no backup has the material any more, and no id is given twice.
+//! A destroyed key leaves a tombstone with its ID, date and log index, up to a bounded number of keys. The log index
+//! shows from which point logs and backups no longer contain the material, and the ID prevents reuse.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,33 +14,32 @@ use crate::outcome::Applied;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// Keys whose deletion windows have ended, to be destroyed.
+/// Destroys keys whose deletion windows have expired.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PurgeKeys {
-    /// The keys. A key whose deletion was cancelled stays as it is. A key that is already destroyed loses more of the
-    /// grants that it has left behind.
+    /// A key whose deletion was cancelled is skipped. For a key that is already destroyed, the next batch of its
+    /// remaining grants is removed.
     pub keys: Vec<KeyId>,
-    /// The time that a quorum of the nodes agreed on when this was proposed. Only windows that end before it have
-    /// ended.
+    /// The time that a quorum of nodes agreed on when this was proposed. Only windows that end before this time count
+    /// as expired.
     pub not_after: Timestamp,
 }
 
-/// Facts about a destroyed key. The state has its material no more; older logs, snapshots and backups still have it,
-/// sealed.
+/// The tombstone of a destroyed key. The state no longer has its material, but older logs, snapshots and backups still
+/// contain it in encrypted form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DestroyedKey {
-    /// The record's number, in the order in which keys went.
+    /// The record's UID, which reflects the order of destruction.
     pub uid: u64,
-    /// The key.
     pub id: KeyId,
-    /// The account that owned it.
     pub account: AccountId,
-    /// The key's region; absent if it was found in every region.
+    /// `None` if the key was visible in all regions.
     pub region: Option<Region>,
-    /// Time when the key was destroyed, in log time.
+    /// The log time at which the key was destroyed.
     pub at: Timestamp,
-    /// The last log index whose entry may have the material: that of the command, or of a later one that was made
-    /// before it and changed nothing. No state at or above that of the command has the material.
+    /// The last log index whose entry may contain the material. This is the index of the destroying command, or of a
+    /// later command that was prepared before it and had no effect. No state at or after the destroying command has the
+    /// material.
     pub index: u64,
 }
 
@@ -50,7 +49,7 @@ impl fmt::Debug for PurgeKeys {
     }
 }
 
-/// The last keys that went.
+/// The tombstones of the most recently destroyed keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DestroyedKeys {
     pub(crate) by_uid: Table<DestroyedKey>,
@@ -63,19 +62,20 @@ impl DestroyedKeys {
         self.by_uid.put(key);
     }
 
-    /// Lets keys be found by their ids that were loaded.
+    /// Rebuilds `by_id` after loading.
     pub(crate) fn index(&mut self) {
         self.by_id = self.by_uid.values().map(|key| (key.id, key.uid)).collect();
     }
 
-    /// Notes that the entry of that index has the material of the key too, if it is one that went.
+    /// Records that the log entry at `index` also contains the material of a destroyed key. Does nothing if the key has
+    /// no tombstone.
     pub(crate) fn is_in_log_through(&mut self, id: &KeyId, index: u64) {
         let Some(known) = self.by_id.get(id).and_then(|uid| self.by_uid.get(uid)) else { return };
         let later = DestroyedKey { index: known.index.max(index), ..known.as_ref().clone() };
         self.by_uid.put(later);
     }
 
-    /// Forgets the oldest keys above the limit, and returns their ids.
+    /// Evicts the oldest tombstones that exceed the limit and returns their key IDs.
     fn forget_oldest(&mut self) -> Vec<KeyId> {
         let mut forgotten = Vec::new();
         while self.by_uid.len() > limits::DESTROYED_KEYS
@@ -88,7 +88,7 @@ impl DestroyedKeys {
         forgotten
     }
 
-    /// Returns whether the index by id holds exactly these keys.
+    /// Returns `true` if `by_id` matches the records exactly.
     pub(crate) fn are_found(&self) -> bool {
         let is_found = |(uid, key): (&u64, &Arc<DestroyedKey>)| key.uid == *uid && self.by_id.get(&key.id) == Some(uid);
         self.by_uid.iter().all(is_found) && self.by_id.len() == self.by_uid.len()
@@ -96,16 +96,17 @@ impl DestroyedKeys {
 }
 
 impl State {
-    /// The facts about a key that was destroyed.
+    /// Returns the tombstone of a destroyed key.
     pub fn destroyed_key(&self, id: &KeyId) -> Option<&Arc<DestroyedKey>> {
         self.keys.destroyed.by_uid.get(self.keys.destroyed.by_id.get(id)?)
     }
 
-    /// Destroys the keys whose windows have ended, and passes over all others.
+    /// Destroys the listed keys whose deletion windows have expired, and skips the others.
     ///
-    /// As with secrets, the leader that appended the command and the quorum behind `not_after` must both hold that a
-    /// window has ended. Secrets under the key stay, but can no longer be read. The material goes at once. A command
-    /// removes only as many grants as keep it short, and later commands remove the others.
+    /// As with secrets, both the leader that appended the command and the quorum behind `not_after` must agree that a
+    /// window has expired. Secrets under the key remain, but become unreadable. The key material is deleted
+    /// immediately. To keep the command short, it removes a limited number of grants and leaves the rest to later
+    /// commands.
     pub(crate) fn purge_keys(&mut self, index: u64, command: &PurgeKeys) -> Applied {
         if self.is_held() {
             return Applied::Purged;
@@ -124,8 +125,8 @@ impl State {
         Applied::Purged
     }
 
-    /// Destroys keys of an account that was closed, and says how many. Their grants go later, as those of all keys that
-    /// are gone.
+    /// Destroys up to `at_most` keys of a closed account and returns how many. Their grants are removed later, as for
+    /// any destroyed key.
     pub(crate) fn destroy_keys_of(&mut self, index: u64, account: AccountId, at_most: usize) -> usize {
         let keys: Vec<_> = self.keys_of(account).take(at_most).cloned().collect();
         for key in &keys {
@@ -138,7 +139,7 @@ impl State {
 
     fn forget_destroyed_keys(&mut self) {
         for id in self.keys.destroyed.forget_oldest() {
-            // Nothing would tell where they belong to.
+            // Without the tombstone, the account and region of these grants would be unknown.
             self.drop_grants_of(&id, usize::MAX);
         }
     }

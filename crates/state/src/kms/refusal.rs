@@ -1,40 +1,36 @@
-//! Refusals of changes of keys.
+//! The reasons for which a change to an encryption key is rejected.
 
-/// A refusal that the caller is told in words which name the key.
+/// Why a key operation was rejected. The service turns this into an error message that names the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum KeyRefusal {
-    /// The key is disabled.
     Disabled,
-    /// The key is about to go.
     PendingDeletion,
-    /// The key is not about to go.
     NotPendingDeletion,
-    /// The key is the service's own.
+    /// The key is service-managed.
     OfTheService,
-    /// The alias is there.
     AliasExists,
-    /// Aliases that begin so are the service's own.
+    /// The alias has a prefix that is reserved for the service.
     AliasReserved,
-    /// More keys than an account may have in a region.
+    /// Too many keys in the account and region.
     KeyQuota,
-    /// More aliases than a key may have.
+    /// Too many aliases for the key.
     AliasQuota,
-    /// More grants than a key may have.
+    /// Too many grants for the key.
     GrantQuota,
-    /// More tags than a key may have.
+    /// Too many tags on the key.
     TagQuota,
-    /// A policy that is too long.
+    /// The key policy exceeds the size limit.
     PolicyTooLong,
-    /// More rotations on demand than a key may have.
+    /// Too many on-demand rotations of the key.
     OnDemandRotationQuota,
-    /// More material than a key may have.
+    /// Too many key material versions.
     MaterialQuota,
-    /// The keyring is too long.
+    /// The keyring exceeds the size limit.
     KeyringTooLong,
 }
 
 impl KeyRefusal {
-    /// All of them, for tests over the whole table.
+    /// All variants, for exhaustive tests.
     pub const ALL: &'static [Self] = &[
         Self::Disabled,
         Self::PendingDeletion,

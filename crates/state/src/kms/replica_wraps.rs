@@ -1,12 +1,13 @@
-//! Wraps of data keys for the regions of replicas: a version has one for each replica, by the replica's own key.
+//! Data keys wrapped for replica regions. Each version has one *wrap* (a wrapped copy of its data key) per replica,
+//! under that replica's own key.
 //!
-//! They lie in the version of the primary, so a put writes one record, and a change of the primary's key touches no
-//! other region. The proposer makes them, from the wrap of the primary. If the key of a replica cannot be used, a put
-//! is taken without that wrap, since one region must not stop another. Until the leader has made the wrap
-//! (`service/src/kms/`), the version opens in that region by the wrap of the primary, and only while both keys
-//! may be used.
+//! The wraps are stored in the primary's version, so a put writes one record, and changing the primary's key does not
+//! affect other regions. The proposer derives them from the primary's wrap. If a replica's key is unusable, the put
+//! succeeds without that wrap, because one region must not block another. Until the leader adds the missing wrap in the
+//! background, that region decrypts the version with the primary's wrap, and only while both keys are usable.
 //!
-//! A replica that was added or removed makes void what was sealed before, like a change of the secret's key.
+//! Adding or removing a replica invalidates values that were encrypted but not yet applied, as changing the secret's
+//! key does.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,23 +21,22 @@ use crate::secrets::replication::{Replica, ReplicaStatus};
 use crate::secrets::secret::{SealedValue, Secret, SecretUid, Version, VersionEntry};
 use crate::state::State;
 
-/// A data key, wrapped for a region.
+/// A data key wrapped for one region.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RegionWrap {
-    /// The region in which the wrap is used.
     pub region: Region,
-    /// The key material that wraps the data key there.
+    /// The key material that wraps the data key in this region.
     pub by: KeyVersion,
-    /// The data key, wrapped; its context is the same in every region.
+    /// The wrapped data key. Its encryption context is the same in every region.
     pub wrapped_key: Arc<[u8]>,
 }
 
-/// The wraps of one data key for other regions, one a region at most, sorted by region. Nearly all values have none.
+/// The wraps of one data key for replica regions: at most one per region, sorted by region. Almost always empty.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct RegionWraps(Option<Arc<Vec<RegionWrap>>>);
 
 impl RegionWraps {
-    /// The wraps in their order; `None` when there are two for one region.
+    /// Sorts `wraps` by region. Returns `None` if a region appears twice.
     pub fn new(mut wraps: Vec<RegionWrap>) -> Option<Self> {
         wraps.sort_unstable_by(|one, other| one.region.cmp(&other.region));
         let once = wraps.is_sorted_by(|one, next| one.region < next.region);
@@ -47,22 +47,19 @@ impl RegionWraps {
         Self(Some(wraps).filter(|wraps| !wraps.is_empty()).map(Arc::new))
     }
 
-    /// All of them.
     pub fn iter(&self) -> impl Iterator<Item = &RegionWrap> {
         self.0.iter().flat_map(|wraps| wraps.iter())
     }
 
-    /// Returns whether there are no wraps.
     pub const fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// The wrap for a region.
     pub fn of(&self, region: &Region) -> Option<&RegionWrap> {
         self.iter().find(|wrap| wrap.region == *region)
     }
 
-    /// These wraps with another one, which replaces that of its region.
+    /// Returns a copy with `wrap` added, replacing any existing wrap for its region.
     fn with(&self, wrap: RegionWrap) -> Self {
         let mut wraps: Vec<_> = self.iter().filter(|known| known.region != wrap.region).cloned().collect();
         let place = wraps.partition_point(|known| known.region < wrap.region);
@@ -75,59 +72,55 @@ impl RegionWraps {
     }
 }
 
-/// Data keys of a secret, wrapped by one key: those of all versions that have values for a replica, or those of the
-/// labelled ones for a secret that gets another key.
+/// A secret's data keys wrapped with one key. For a replica, this covers every version with a value. For a key change,
+/// it covers the labelled versions.
 #[derive(Clone, PartialEq, Eq)]
 pub struct VersionWraps {
-    /// The key material that wraps them.
+    /// The wrapping key material.
     pub by: KeyVersion,
-    /// Each such version, once; if there are others by now, it means Conflict.
+    /// One entry per covered version. The command fails with `Conflict` if that set has since changed.
     pub versions: Vec<VersionWrap>,
 }
 
-/// The data key of a version, wrapped anew.
+/// The rewrapped data key of one version.
 #[derive(Clone, PartialEq, Eq)]
 pub struct VersionWrap {
-    /// The version.
     pub version: VersionId,
-    /// The key material that wraps the data key in the region of the secret; another one by now means Conflict.
+    /// The key material that currently wraps the data key in the secret's own region. The command fails with `Conflict`
+    /// if it has since changed.
     pub from: KeyVersion,
-    /// The data key, wrapped; absent if it could not be opened, because its key cannot be used.
+    /// `None` if the data key could not be unwrapped because its key is unusable.
     pub wrapped_key: Option<Arc<[u8]>>,
 }
 
-/// Wraps that a replica lacks, made once its key and that of the primary can be used.
+/// Adds the wraps that a replica is missing, once both its key and the primary's are usable.
 #[derive(Clone, PartialEq, Eq)]
 pub struct WrapForReplica {
-    /// The replica; one that is gone by now means Conflict.
+    /// The command fails with `Conflict` if the replica no longer exists.
     pub replica: SecretUid,
-    /// The key material that wraps the data keys there.
+    /// The wrapping key material in the replica's region.
     pub by: KeyVersion,
-    /// The wraps.
     pub wraps: Vec<ReplicaWrap>,
 }
 
-/// The data key of a version of the primary, wrapped for a replica.
+/// The data key of one of the primary's versions, wrapped for a replica.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ReplicaWrap {
-    /// The part of the version's record; one that is gone, or has a wrap for the region, is passed over.
+    /// The version's part number. Skipped if the version no longer exists or already has a wrap for the region.
     pub part: u64,
-    /// The key material that wraps the data key in the region of the primary; a version under another one is passed
-    /// over.
+    /// The key material that wraps the data key in the primary's region. Skipped if it has since changed.
     pub from: KeyVersion,
-    /// The data key, wrapped.
     pub wrapped_key: Arc<[u8]>,
 }
 
-/// The wrap that opens a version of a secret or of a replica.
+/// The wrap with which a version of a secret or replica is decrypted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct UsedWrap<'a> {
-    /// The key material that has wrapped the data key.
+    /// The wrapping key material.
     pub by: KeyVersion,
-    /// The data key, wrapped.
     pub wrapped_key: &'a [u8],
-    /// True if the wrap belongs to another region, because there is none for the secret's own yet. Then both keys must
-    /// be usable: the secret's, and the one that has wrapped.
+    /// True if this is the primary's wrap, because the replica has none of its own yet. Both the replica's key and the
+    /// wrapping key must then be usable.
     pub is_borrowed: bool,
 }
 
@@ -140,8 +133,8 @@ impl fmt::Debug for UsedWrap<'_> {
 }
 
 impl State {
-    /// The wrap that opens a version, in the region of the secret or replica that shows it; `None` if the version has
-    /// no value.
+    /// Returns the wrap that decrypts `version` in the region of `secret`, which may be a replica. Returns `None` if
+    /// the version has no value.
     pub fn used_wrap<'a>(&'a self, secret: &Secret, version: &'a Version) -> Option<UsedWrap<'a>> {
         let value = version.value.as_ref()?;
         let is_replica = self.is_replica(secret);
@@ -152,24 +145,23 @@ impl State {
         Some(UsedWrap { by: value.wrapped_by(), wrapped_key: &value.wrapped_key, is_borrowed: is_replica })
     }
 
-    /// The versions that a replica opens by the wrap of its primary, if the key of that wrap exists. A secret that
-    /// stands alone has no such versions: they would open even if its own key is disabled.
+    /// Returns the versions that `replica` decrypts with the primary's wrap, where the wrapping key still exists. A
+    /// standalone secret must not have such versions, because they would stay readable even with its own key disabled.
     pub fn borrowed_versions<'a>(&'a self, replica: &'a Secret) -> impl Iterator<Item = &'a VersionEntry> {
         let is_borrowed = |wrap: UsedWrap<'_>| wrap.is_borrowed && self.encryption_key(&wrap.by.key).is_some();
         replica.versions.iter().filter(move |entry| self.used_wrap(replica, &entry.version).is_some_and(is_borrowed))
     }
 
-    /// Returns whether a secret is a replica that lacks a wrap of some version.
+    /// Returns `true` if `secret` is a replica that is missing the wrap for some version.
     pub fn lacks_wraps(&self, secret: &Secret) -> bool {
         self.replicas.unwrapped.contains(&secret.uid)
     }
 
-    /// The replicas that lack a wrap of some version, from a number on.
+    /// Returns the replicas that are missing a wrap, starting at the UID `first`.
     pub fn replicas_without_wraps(&self, first: SecretUid) -> impl Iterator<Item = &Arc<Secret>> {
         self.replicas.unwrapped.range(first..).filter_map(|uid| self.replicas.shown.get(uid))
     }
 
-    /// Gives a replica wraps that it lacks.
     pub(crate) fn wrap_for_replica(&mut self, command: WrapForReplica) -> Outcome {
         let WrapForReplica { replica, by, wraps } = command;
         let replica = self.replicas.by_uid.get(&replica).filter(|replica| replica.status == ReplicaStatus::InSync);
@@ -187,21 +179,21 @@ impl State {
             }
         }
         if count > 0 {
-            // No caller sees a wrap, so this is no change in the sense of LastChangedDate.
+            // Wraps are invisible to callers, so `LastChangedDate` is not updated.
             self.replace(next);
         }
         Ok(Applied::Rewrapped { count })
     }
 
-    /// Returns whether the keys of all versions that could not be wrapped are what they were at that index.
+    /// Returns `true` if the keys of all versions that could not be unwrapped are unchanged since `decided_at`.
     pub(super) fn unopened_unchanged_since(&self, wraps: &VersionWraps, decided_at: u64) -> bool {
         let mut unopened = wraps.versions.iter().filter(|wrap| wrap.wrapped_key.is_none());
         let is_same = |key: &EncryptionKey| key.changed_at.max(key.tagged_at) <= decided_at;
-        // One that is gone does not come back.
+        // A destroyed key cannot become usable again.
         unopened.all(|wrap| self.encryption_key(&wrap.from.key).is_none_or(|key| is_same(key)))
     }
 
-    /// Notes whether a replica lacks a wrap.
+    /// Updates the index of replicas that are missing a wrap.
     pub(crate) fn note_wraps(&mut self, replica: &Replica, primary: &Secret) {
         if replica.lacks_wraps(primary) {
             self.replicas.unwrapped.insert(replica.uid);
@@ -212,7 +204,7 @@ impl State {
 }
 
 impl Replica {
-    /// Returns whether a version of the primary has no wrap for this replica.
+    /// Returns `true` if a version of the primary has no wrap for this replica.
     pub(crate) fn lacks_wraps(&self, primary: &Secret) -> bool {
         let is_missing = |entry: &VersionEntry| {
             entry.version.value.as_ref().is_some_and(|value| value.replica_wraps.of(&self.region).is_none())
@@ -222,11 +214,8 @@ impl Replica {
 }
 
 impl Secret {
-    /// Checks that the wraps for a new replica belong to exactly the versions that have values, under their present
-    /// keys.
-    ///
-    /// # Errors
-    /// Conflict.
+    /// Checks that the wraps for a new replica cover exactly the versions that have values, under their current keys.
+    /// Fails with `Conflict` otherwise.
     pub(crate) fn must_have_exactly(&self, wraps: &VersionWraps) -> Result<(), Refusal> {
         let mut wrapped = wraps.versions.iter();
         let with_values =
@@ -240,9 +229,11 @@ impl Secret {
         if wrapped.next().is_some() { Err(Refusal::Conflict) } else { Ok(()) }
     }
 
-    /// Adds the wraps for a new replica, or for one that gets another key. A version without a new wrap loses its old
-    /// one, which would open it even if the new key is disabled; another wrap is made once the data key can be opened.
-    /// The old wrap stays only if `is_there` says that the key is gone which could open the data key.
+    /// Adds the wraps for a new replica, or for a replica whose key is changing.
+    ///
+    /// A version without a new wrap loses its old one, which would keep it readable even with the new key disabled. The
+    /// missing wrap is added once the data key can be unwrapped. The old wrap is retained only if `is_there` reports
+    /// that the key needed for that has been destroyed.
     pub(crate) fn add_wraps(&mut self, region: &Region, wraps: &VersionWraps, is_there: impl Fn(&KeyId) -> bool) {
         for wrap in &wraps.versions {
             let Some(entry) = self.versions.of_id(&wrap.version) else { continue };
@@ -259,7 +250,7 @@ impl Secret {
         }
     }
 
-    /// Drops the wraps for regions that have no replica any more. Says whether there were any.
+    /// Drops the wraps for regions that `keep` rejects. Returns whether any were dropped.
     pub(crate) fn retain_wraps(&mut self, keep: impl Fn(&Region) -> bool) -> bool {
         let goes = |wrap: &RegionWrap| !keep(&wrap.region);
         let has_others = |entry: &&VersionEntry| {
@@ -273,7 +264,7 @@ impl Secret {
         !changed.is_empty()
     }
 
-    /// Returns whether a version has a wrap for another region.
+    /// Returns `true` if any version has a wrap for another region.
     pub(crate) fn has_region_wraps(&self) -> bool {
         let has =
             |entry: &VersionEntry| entry.version.value.as_ref().is_some_and(|value| !value.replica_wraps.is_empty());
@@ -282,7 +273,7 @@ impl Secret {
 }
 
 impl SealedValue {
-    /// The value of a promoted replica: it keeps only the wrap of its region, if it has one.
+    /// Returns the value for a replica promoted in `region`, which keeps only that region's wrap if there is one.
     pub(crate) fn of_region(&self, region: &Region) -> Self {
         let mut value = Self { replica_wraps: RegionWraps::default(), ..self.clone() };
         if let Some(wrap) = self.replica_wraps.of(region) {
@@ -291,13 +282,13 @@ impl SealedValue {
         value
     }
 
-    /// With another wrap in the region of the secret.
+    /// Replaces the wrap for the secret's own region.
     pub(super) fn wrapped_anew(self, by: KeyVersion, wrapped_key: Arc<[u8]>) -> Self {
         let KeyVersion { key, material } = by;
         Self { key, material, wrapped_key, ..self }
     }
 
-    /// The key material that wraps the data key in a replica's region. Without a region: in that of the secret.
+    /// Returns the wrapping key material for a replica's region, or for the secret's own region if `region` is `None`.
     pub(super) fn wrapped_in(&self, region: Option<&Region>) -> Option<KeyVersion> {
         match region {
             None => Some(self.wrapped_by()),
@@ -305,7 +296,7 @@ impl SealedValue {
         }
     }
 
-    /// With another wrap there.
+    /// Replaces the wrap for a replica's region, or for the secret's own region if `region` is `None`.
     pub(super) fn rewrapped_in(&self, region: Option<&Region>, by: KeyVersion, wrapped_key: Arc<[u8]>) -> Self {
         match region {
             None => self.clone().wrapped_anew(by, wrapped_key),
@@ -317,7 +308,7 @@ impl SealedValue {
     }
 }
 
-/// A version with other wraps for other regions.
+/// Returns a copy of the version with its replica wraps replaced.
 fn with_wraps(entry: &VersionEntry, replica_wraps: RegionWraps) -> VersionEntry {
     let version = entry.version.as_ref();
     let value = version.value.clone().map(|value| SealedValue { replica_wraps, ..value });

@@ -1,12 +1,12 @@
-//! New wraps of data keys: those of one secret when it gets another key, and all that are under older material of a
-//! key, in all regions.
+//! Rewrapping of data keys: for one secret when its key changes, or in all regions for everything under a key's older
+//! material.
 //!
-//! The values stay as they are. A new wrap replaces the old one in the same command, so a key that is no longer used
-//! opens nothing any more.
+//! The encrypted values do not change. The new wrapped key replaces the old one in the same command, so a key that is
+//! no longer in use can no longer decrypt anything.
 //!
-//! The rotation of a key begins the rewrap of its data keys in the same command, so it cannot be forgotten. A step says
-//! where it began: a step of a former leader is a Conflict. A version whose wrap is not the one that the step names is
-//! passed over. Secrets are not indexed by key: the job looks at all of them, in the order of their numbers.
+//! Rotating a key starts its rewrap job in the same command, so the job cannot be lost. Each step carries the cursor
+//! that it started from, so a step from a former leader fails with `Conflict`. A version is skipped if its wrapping key
+//! is not the one that the step expects. Secrets are not indexed by key, so the job scans all of them in UID order.
 
 use std::sync::Arc;
 
@@ -19,94 +19,92 @@ use crate::secrets::secret::{SealedValue, Secret, SecretUid, Version, VersionEnt
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// A material of a key.
+/// One version of a key's material.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyVersion {
-    /// The key.
     pub key: KeyId,
-    /// The number of its material, from 1.
+    /// The key material version, starting at 1.
     pub material: u32,
 }
 
-/// Progress of the work that follows a rotation: all data keys are to be wrapped by the newest material of their key.
+/// The progress of rewrapping all of a key's data keys with its newest material after a rotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RewrapJob {
-    /// The number of the key's record.
+    /// The UID of the key's record.
     pub key_uid: u64,
-    /// The key.
     pub key: KeyId,
-    /// The material that is to wrap all of them.
+    /// The target key material version.
     pub material: u32,
-    /// Time when the job began, in log time.
+    /// The log time at which the job started.
     pub started: Timestamp,
-    /// The first secret that has not been looked at.
+    /// The next secret to scan.
     pub cursor: SecretUid,
-    /// Secrets that were looked at.
+    /// The number of secrets scanned.
     pub secrets: u64,
-    /// Versions that were wrapped anew.
+    /// The number of versions rewrapped.
     pub rewrapped: u64,
-    /// Versions whose data keys could not be opened.
+    /// The number of versions whose data keys could not be unwrapped.
     pub failed: u64,
-    /// Time when the last secret had been looked at; absent before.
+    /// When the scan completed, or `None` while it is in progress.
     pub finished: Option<Timestamp>,
 }
 
 /// A step of a [`RewrapJob`].
 #[derive(Clone, PartialEq, Eq)]
 pub struct RewrapDataKeys {
-    /// The key, and the material that wraps the data keys from now on. Other newest material by now means Conflict.
+    /// The target key material. The command fails with `Conflict` if the key has since been rotated again.
     pub to: KeyVersion,
-    /// The job's cursor; another one by now means Conflict.
+    /// Must match the job's cursor, or the command fails with `Conflict`.
     pub cursor: SecretUid,
-    /// The first secret that has not been looked at now; absent after the last one.
+    /// The new cursor, or `None` if the scan is complete.
     pub next: Option<SecretUid>,
-    /// Secrets that were looked at.
+    /// The number of secrets scanned in this step.
     pub secrets: u64,
-    /// Versions whose data keys could not be opened.
+    /// The number of versions whose data keys could not be unwrapped.
     pub failed: u64,
-    /// The new wraps.
     pub rewraps: Vec<Rewrap>,
 }
 
-/// A version with a new wrap, by the numbers of its record. Those of one secret or replica come together.
+/// The rewrapped data key of one version. Entries for the same secret or replica are adjacent.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Rewrap {
-    /// The secret, or the replica whose wrap it is; one that is gone is passed over.
+    /// The secret or replica that the wrapped key belongs to. Skipped if it no longer exists.
     pub secret: SecretUid,
-    /// The part of the version's record; one that is gone is passed over.
+    /// The version's part number. Skipped if the version no longer exists.
     pub part: u64,
-    /// The number of the material that has wrapped the data key; a version under anything else is passed over.
+    /// The key material version that wrapped the data key before. Skipped if that has since changed.
     pub from: u32,
-    /// The data key, wrapped anew.
+    /// The rewrapped data key.
     pub wrapped_key: Arc<[u8]>,
 }
 
 debug_as_name!(RewrapDataKeys, Rewrap);
 
 impl SealedValue {
-    /// The material that wraps the data key.
+    /// Returns the key material that wraps the data key.
     pub const fn wrapped_by(&self) -> KeyVersion {
         KeyVersion { key: self.key, material: self.material }
     }
 }
 
 impl State {
-    /// Progress of the rewrap of a key's data keys; `None` if there never was one.
+    /// Returns the key's latest rewrap job, or `None` if it never had one.
     pub fn rewrap_job(&self, key: &EncryptionKey) -> Option<&Arc<RewrapJob>> {
         self.keys.rewraps.get(&key.uid)
     }
 
-    /// All rewraps, also those that have come to their ends.
+    /// Returns all rewrap jobs, including finished ones.
     pub fn rewrap_jobs(&self) -> impl Iterator<Item = &Arc<RewrapJob>> {
         self.keys.rewraps.values()
     }
 
-    /// The secrets from a number on, without replicas, whose versions are those of their primaries.
+    /// Returns the secrets starting at the UID `first`. Replicas are excluded, because they share their primary's
+    /// versions.
     pub fn secrets_from(&self, first: SecretUid) -> impl Iterator<Item = &Arc<Secret>> {
         self.secrets.range(first..).map(|(_, secret)| secret)
     }
 
-    /// Has all data keys under older material of a key wrapped anew, from the first secret on.
+    /// Starts or restarts the job that rewraps all data keys under the key's older material.
     pub(crate) fn begin_rewrap(&mut self, key: &EncryptionKey) {
         let job = RewrapJob {
             key_uid: key.uid,
@@ -151,8 +149,8 @@ impl State {
         Ok(Applied::Rewrapped { count: rewrapped })
     }
 
-    /// New wraps of one secret, or of one replica. Says how many of the versions are there, under the material that
-    /// they are said to be under.
+    /// Applies the rewraps for one secret or replica. Returns the number of versions that still exist under the
+    /// expected key material.
     fn rewrap_versions(&mut self, to: KeyVersion, rewraps: &[Rewrap]) -> u64 {
         let Some(uid) = rewraps.first().map(|rewrap| rewrap.secret) else { return 0 };
         let region = self.replicas.by_uid.get(&uid).map(|replica| replica.region.clone());
@@ -171,19 +169,18 @@ impl State {
             count += 1;
         }
         if count > 0 {
-            // The change is invisible to callers, so LastChangedDate stays.
+            // The change is invisible to callers, so `LastChangedDate` is not updated.
             self.replace(next);
         }
         count
     }
 }
 
-/// Gives the labelled versions of `secret` their new wraps, in its next form `next`. A version whose data key could not
-/// be opened stays under its key.
+/// Stores the rewrapped data keys of the labelled versions of `secret` in its updated copy `next`. A version whose data
+/// key could not be unwrapped stays under its old key.
 ///
 /// # Errors
-/// Conflict unless the wraps are for exactly the versions that have a label and a value, under the keys that they were
-/// under.
+/// `Conflict` unless `wraps` covers exactly the versions that have both a label and a value, under their current keys.
 pub(crate) fn rewrap_labelled(secret: &Secret, next: &mut Secret, wraps: VersionWraps) -> Result<(), Refusal> {
     let has_label_and_value =
         |entry: &&VersionEntry| entry.version.value.is_some() && secret.is_labelled(&entry.version.id);
@@ -202,7 +199,7 @@ fn is_wrapped_by(version: &Version, by: KeyVersion) -> bool {
     version.value.as_ref().is_some_and(|value| value.wrapped_by() == by)
 }
 
-/// A version that has a value, with another wrap of its data key.
+/// Returns a copy of the version with its wrapped data key replaced.
 fn rewrapped(entry: &VersionEntry, to: KeyVersion, wrapped_key: Arc<[u8]>) -> VersionEntry {
     let version = entry.version.as_ref();
     let value = version.value.clone().map(|value| value.wrapped_anew(to, wrapped_key));

@@ -1,4 +1,4 @@
-//! All keys, with their aliases, grants and rewraps.
+//! The tables of encryption keys, aliases, grants and rewrap jobs.
 
 use imbl::OrdSet;
 use types::KeyId;
@@ -11,23 +11,23 @@ use super::purge::DestroyedKeys;
 use super::rewrap::RewrapJob;
 use crate::store::table::Table;
 
-/// Keys, their aliases and grants, and the traces of destroyed keys.
+/// Encryption keys with their aliases, grants and tombstones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Keys {
     pub(crate) by_id: Table<EncryptionKey>,
     pub(crate) index: KeyIndex,
     pub(crate) aliases: Aliases,
     pub(crate) grants: Grants,
-    /// Destroyed keys that have left grants behind: made of keys and grants, and kept nowhere else.
+    /// Destroyed keys that still have grants. Derived from the keys and grants, and not persisted.
     pub(crate) left_grants: OrdSet<KeyId>,
     pub(crate) destroyed: DestroyedKeys,
-    /// Rewraps by the numbers of their keys.
+    /// Rewrap jobs by key UID.
     pub(crate) rewraps: Table<RewrapJob>,
 }
 
 impl Keys {
-    /// Returns whether keys, aliases and grants are in the same maps as in an earlier state. No decision rests on the
-    /// rest.
+    /// Returns `true` if the key, alias and grant tables are pointer-equal to those in `earlier`. Authorization does
+    /// not depend on the other fields.
     pub(crate) fn grant_the_same_as(&self, earlier: &Self) -> bool {
         let Self { by_id, aliases, grants, index: _, left_grants: _, destroyed: _, rewraps: _ } = self;
         by_id.ptr_eq(&earlier.by_id)

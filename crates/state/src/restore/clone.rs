@@ -1,4 +1,4 @@
-//! A state for another cluster, which must not touch anything that the first one works with.
+//! Clones a state for a separate cluster, which must not touch any external system that the original cluster uses.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,9 +12,11 @@ use crate::state::State;
 use crate::store::table::Table;
 
 impl State {
-    /// Gives the state to another cluster, whose barrier has sealed the keys again.
+    /// Converts the state for use by another cluster. `keys` are the stored keys, re-encrypted under that cluster's
+    /// encryption barrier.
     ///
-    /// No access key or password is in force there, and nothing is rotated, replicated or sent. A founding has to follow.
+    /// Access keys and passwords are revoked, and rotation, replication and notifications are disabled. The caller must
+    /// then start a new epoch.
     #[must_use]
     pub fn for_another_cluster(mut self, keys: Vec<Resealed>) -> Self {
         self.reseal(0, Reseal { keys });

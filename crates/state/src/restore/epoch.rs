@@ -1,14 +1,15 @@
-//! The founding of a cluster from a saved state: a new life with the same id, ARNs and clients.
+//! Bootstrapping a cluster from a backup, which starts a new epoch with the same cluster ID, ARNs and clients.
 //!
-//! Nodes and sessions of the life before have the same keys, and must have no part in the new one. So each founding
-//! counts one epoch further and draws a lineage, which all calls between nodes and all session tokens name. A cluster
-//! that lives as it was started has neither, since releases before the second level know nothing of them.
+//! Nodes and sessions from the previous epoch hold the same keys and must be fenced off. Each restore therefore
+//! increments the epoch and generates a lineage ID, which every peer RPC and session token carries. A cluster that was
+//! never restored has neither, because releases before level 2 do not support them.
 //!
-//! The log goes on far behind everything that was ever in it. What remembers a log index stays older than the founding:
-//! a session is void if its principal's sessions were ended later.
+//! The log resumes at an index far above any that was used before. Every stored log index therefore predates the
+//! restore, which matters because a session is invalid if its principal's sessions were revoked at a later index.
 //!
-//! After a founding the cluster is held: databases may have newer passwords than its secrets, and the time for which it
-//! was away may have ended many deletion windows. No rotation begins and nothing due is removed before [`Resume`].
+//! A restored cluster starts out paused: databases may have newer passwords than the restored secrets, and many
+//! deletion windows may have expired during the outage. No rotation starts and no scheduled deletion runs until
+//! [`Resume`].
 
 use std::sync::Arc;
 
@@ -22,40 +23,40 @@ use crate::secrets::change_history::Changes;
 use crate::state::State;
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// Log indexes of one life: the next one begins at a multiple of it. No cluster writes as many entries that no backup
-/// knows of.
+/// The number of log indexes reserved for an epoch. The next epoch starts at a multiple of this. No cluster writes this
+/// many entries after its last backup.
 const INDEXES_OF_A_LIFE: u64 = 1 << 40;
-/// The level that came with foundings.
+/// The level that introduced restores.
 const SINCE: Level = Level(2);
 /// The first level that stores [`Founding::ancestors`].
 const ANCESTORS_SINCE: Level = Level(3);
 /// Maximum length of [`Founding::ancestors`]. The oldest ones are dropped.
 const MAX_ANCESTORS: usize = 1_000;
 
-/// One life of a cluster, by an id that was drawn at its founding.
+/// A random ID for one epoch of a cluster, generated during the restore.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Lineage(pub [u8; 16]);
 
 drawn_id!(Lineage);
 
-/// Facts about the last founding.
+/// The record of the most recent restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Founding {
-    /// Number of the cluster's life: 2 after its first founding from a saved state.
+    /// The current epoch: 2 after the first restore.
     pub epoch: u64,
-    /// Id of that life.
+    /// The ID of the current epoch.
     pub lineage: Lineage,
-    /// The log index at which it began.
+    /// The log index at which the epoch started.
     pub index: u64,
-    /// The life that the state was saved in; absent for the one that the cluster was started with.
+    /// The lineage in which the backup was taken. `None` for the first epoch.
     pub parent: Option<Lineage>,
-    /// The log index of the saved state.
+    /// The log index of the restored backup.
     pub parent_index: u64,
-    /// Time of the founding, by the clock of the machine where it was done.
+    /// The time of the restore, according to the clock of the machine that performed it.
     pub at: Timestamp,
-    /// True until an operator has the cluster resume its rotations and deletions.
+    /// True until an operator resumes rotations and scheduled deletions.
     pub held: bool,
-    /// Members of the life before, which are told that it has ended.
+    /// The members of the previous epoch, which are notified that it is over.
     pub former: Vec<FormerMember>,
     /// The epochs before the parent, the most recent first. Incomplete if the cluster has been at level 2 since.
     pub ancestors: Vec<Ancestor>,
@@ -70,63 +71,63 @@ pub struct Ancestor {
     pub index: u64,
 }
 
-/// A member of an earlier life.
+/// A member of the previous epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerMember {
-    /// The node.
     pub node: NodeId,
-    /// Address that the node took calls of other nodes at.
+    /// The address on which the node accepted peer connections.
     pub peer_address: Arc<str>,
 }
 
-/// Circumstances of a founding. Whatever is left of the cluster counts, such as backups that are newer than the state.
+/// The parameters of a restore. They take into account everything that is left of the cluster, including backups newer
+/// than the restored one.
 #[derive(Clone, Debug)]
 pub struct Found {
-    /// Drawn for the new life.
+    /// Generated for the new epoch.
     pub lineage: Lineage,
-    /// The time.
     pub at: Timestamp,
-    /// The log index of the saved state.
+    /// The log index of the restored backup.
     pub from_index: u64,
-    /// The highest epoch that is known.
+    /// The highest known epoch.
     pub last_epoch: u64,
-    /// The highest log index that is known.
+    /// The highest known log index.
     pub last_index: u64,
-    /// The highest level that is known.
+    /// The highest known level.
     pub level: Level,
-    /// Members of the life before; none for a cluster that leaves them alone.
+    /// The members of the previous epoch. Empty if the new cluster must leave them alone.
     pub former: Vec<FormerMember>,
-    /// The keyring under the root key, and its terms for nodes that have an older one. See [`Keyring`].
+    /// The keyring encrypted under the root key, and its barrier key terms for nodes that have an older keyring. See
+    /// [`Keyring`].
     pub keyring: Option<(Sealed, Sealed)>,
 }
 
-/// Bytes that only a key opens.
+/// Ciphertext.
 type Sealed = Arc<[u8]>;
 
-/// The end of the hold.
+/// Resumes rotations and scheduled deletions after a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resume {
-    /// The epoch that the hold is of; another one means Conflict.
+    /// Must be the current epoch, or the command fails with `Conflict`.
     pub epoch: u64,
 }
 
 impl State {
-    /// Facts about the last founding; `None` while the cluster lives as it was started.
+    /// Returns the record of the most recent restore, or `None` if the cluster was never restored.
     pub const fn founding(&self) -> Option<&Arc<Founding>> {
         self.founding.as_ref()
     }
 
-    /// Number of the cluster's life.
+    /// Returns the current epoch, which starts at 1.
     pub fn epoch(&self) -> u64 {
         self.founding.as_ref().map_or(1, |founding| founding.epoch)
     }
 
-    /// Id of the cluster's life; `None` while it lives as it was started.
+    /// Returns the ID of the current epoch, or `None` if the cluster was never restored.
     pub fn lineage(&self) -> Option<Lineage> {
         self.founding.as_ref().map(|founding| founding.lineage)
     }
 
-    /// Returns whether rotations and deletions wait for an operator.
+    /// Returns `true` if rotations and scheduled deletions are paused until an operator resumes them.
     pub fn is_held(&self) -> bool {
         self.founding.as_ref().is_some_and(|founding| founding.held)
     }
@@ -144,7 +145,7 @@ impl State {
         reaches_first_epoch.then_some(false)
     }
 
-    /// The parent epoch and its ancestors, the most recent first.
+    /// Returns the parent epoch and its ancestors, most recent first.
     fn ancestry(&self) -> impl Iterator<Item = Ancestor> {
         self.founding.iter().flat_map(|founding| {
             let parent = Ancestor { lineage: founding.parent, index: founding.parent_index };
@@ -160,8 +161,8 @@ impl State {
         }
     }
 
-    /// Makes the state that a new life begins with, at the log index of its [`Founding`]. `None` for a state without a
-    /// cluster.
+    /// Returns the initial state of a new epoch, which starts at the log index in its [`Founding`]. Returns `None` if
+    /// the state was never bootstrapped.
     #[must_use]
     pub fn found(mut self, found: Found) -> Option<Self> {
         let Found { lineage, at, from_index, last_epoch, last_index, level, former, keyring } = found;
@@ -187,7 +188,7 @@ impl State {
         Some(self)
     }
 
-    /// The last log index that the state itself knows of.
+    /// Returns the highest log index that is recorded in the state itself.
     pub(crate) fn last_index(&self) -> u64 {
         let applied = self.proposals.by_index.get_max().map_or(0, |(index, _)| *index);
         let founded = self.founding.as_ref().map_or(0, |founding| founding.index);

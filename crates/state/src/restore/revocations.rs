@@ -1,8 +1,9 @@
-//! The way back to the secrets of an earlier state, on which what has ended since stays ended.
+//! Point-in-time restore: secrets come from the chosen backup, revocations from the newest one.
 //!
-//! A backup of last night has access keys that were deleted in the morning. So a restored state takes its secrets from
-//! the backup that was asked for, and all that decides about access from the newest one that can be read: accounts,
-//! identities, policies, keys. A key that was destroyed stays so, and its secrets cannot be read.
+//! Last night's backup may contain access keys that were deleted this morning. A restored state therefore takes only
+//! its secrets from the requested backup. Everything that controls access (accounts, identities, policies and
+//! encryption keys) comes from the newest readable backup. A destroyed key stays destroyed, and the secrets under it
+//! remain unreadable.
 
 use std::collections::BTreeMap;
 use std::iter;
@@ -22,7 +23,7 @@ use crate::store::builder::{StateBuilder, UnexpectedRecord};
 use crate::store::record::{Counters, Record, RecordKey, RecordKind};
 use crate::store::table::{Each, Rows, Stored, Table};
 
-/// Numbers of things that an earlier state lets in, and a later one does not.
+/// Counts of the identities, credentials and keys that are valid in an earlier state but not in a later one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ended {
     /// Accounts that were closed.
@@ -33,7 +34,7 @@ pub struct Ended {
     pub roles: usize,
     /// Access keys that were deleted or deactivated.
     pub access_keys: usize,
-    /// Certificate names that are bound to nobody any more.
+    /// Certificate names that were unbound.
     pub bindings: usize,
     /// Passwords that were changed or deleted.
     pub passwords: usize,
@@ -46,7 +47,7 @@ pub struct Ended {
 }
 
 impl State {
-    /// Counts what has ended since an earlier state.
+    /// Counts what has been revoked since `earlier`.
     pub fn ended_since(&self, earlier: &Self) -> Ended {
         let (now, then) = (&self.identities, &earlier.identities);
         let is_closed = |id: &&AccountId| earlier.is_open(**id) && !self.is_open(**id);
@@ -70,12 +71,13 @@ impl State {
         }
     }
 
-    /// This state with the secrets of an earlier one, with their replicas and rotations. It must descend from that one:
-    /// see [`Self::descends_from`]. So no number was given twice, and every key that is there still has all its
-    /// material.
+    /// Returns this state with the secrets, replicas and rotations of `earlier`.
+    ///
+    /// This state must descend from `earlier` (see [`Self::descends_from`]). That guarantees that no UID was assigned
+    /// twice, and that every remaining key still has all its key material.
     ///
     /// # Errors
-    /// [`UnexpectedRecord`] if the two do not fit together.
+    /// [`UnexpectedRecord`] if the two states are inconsistent.
     pub fn with_secrets_of(&self, earlier: &Self) -> Result<Self, UnexpectedRecord> {
         let way = WayBack::new(self, earlier);
         let mut builder = StateBuilder::default();
@@ -87,12 +89,11 @@ impl State {
         Ok(state)
     }
 
-    /// Number of the access keys that are in force.
     pub fn active_access_keys(&self) -> usize {
         self.identities.access_keys.values().filter(|key| key.active).count()
     }
 
-    /// Has data keys wrapped anew that the earlier state had under older material of their keys.
+    /// Starts a rewrap job for each key whose data keys may still be wrapped with older key material in `earlier`.
     fn rewrap_as_of(&mut self, earlier: &Self) {
         let was_done = |key: &EncryptionKey| {
             let then = earlier.encryption_key(&key.id).and_then(|then| earlier.rewrap_job(then));
@@ -104,12 +105,12 @@ impl State {
     }
 }
 
-/// Number of the records that were there and are not.
+/// Counts the records that are in `then` but not in `now`.
 fn gone<R: Stored>(now: &Table<R>, then: &Table<R>) -> usize {
     then.keys().filter(|key| !now.contains_key(*key)).count()
 }
 
-/// Two states on their way into one.
+/// Merges the secrets of an earlier state into the newest one.
 struct WayBack<'a> {
     newest: &'a State,
     earlier: &'a State,
@@ -123,7 +124,7 @@ impl<'a> WayBack<'a> {
         way
     }
 
-    /// The records of a kind in the order of their keys.
+    /// Returns the merged records of one kind, in key order.
     fn records(&self, kind: RecordKind) -> Each<'_, (RecordKey, Record)> {
         match kind {
             RecordKind::Counters => Box::new(iter::once(self.counters())),
@@ -137,11 +138,11 @@ impl<'a> WayBack<'a> {
             RecordKind::ResourcePolicy => Box::new(self.policies.iter().map(move |(secret, policy)| {
                 (RecordKey::numbered(kind, secret.0), Record::ResourcePolicy(Arc::new(policy.clone())))
             })),
-            // The memory of a life that has ended.
+            // These only have meaning within the previous epoch.
             RecordKind::Proposal | RecordKind::NodeBoot | RecordKind::History | RecordKind::GoneSecret => {
                 Box::new(iter::empty())
             }
-            // Each kind is named, so that a new one cannot come from the wrong state unnoticed.
+            // Every kind is listed, so that a new one cannot silently be taken from the wrong state.
             RecordKind::Cluster
             | RecordKind::AccessKey
             | RecordKind::Binding
@@ -199,7 +200,8 @@ impl<'a> WayBack<'a> {
         self.earlier.secrets.values().filter(move |secret| self.is_kept(secret))
     }
 
-    /// The newest policies of the secrets that are still there, and the earlier ones of the others.
+    /// Returns the newest resource policy of each secret that still exists, and the earlier policy of each secret that
+    /// has since been deleted.
     fn policies(&self) -> BTreeMap<SecretUid, ResourcePolicy> {
         let of = |state: &'a State, policy: &ResourcePolicy, other: &'a State| {
             let secret = state.secrets.get(&policy.secret)?;
@@ -224,7 +226,7 @@ impl<'a> WayBack<'a> {
         policies
     }
 
-    /// The records of an earlier table whose secrets are kept.
+    /// Returns the records of an earlier table that belong to restored secrets.
     fn of_kept_secrets<R: Stored>(
         &self,
         table: &Table<R>,
@@ -239,7 +241,7 @@ impl<'a> WayBack<'a> {
         kept.records()
     }
 
-    /// Returns whether the account of a secret still has its data.
+    /// Returns `true` if the secret's account has not been purged.
     fn is_kept(&self, secret: &Secret) -> bool {
         let account = secret.namespace.account;
         let has_data = |state| matches!(state, AccountState::Open | AccountState::Closed { .. });

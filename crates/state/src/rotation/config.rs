@@ -1,12 +1,12 @@
-//! The rotation of a secret: its function, its schedule, and the version that it begins with.
+//! Rotation configuration of a secret: the function, the schedule and the version that starts a rotation.
 //!
-//! The rules are kept as they were given, with the moment that they count from: the last rotation, or a later change of
-//! the value or of the rules. The date of the next rotation is computed from the two by the crate `rotation`, so
-//! `apply` needs no calendar. The progress of the steps stands in `rotation_job`.
+//! The rules are stored as given, along with the time they count from: the last rotation, or a later change to the
+//! value or the rules. The `rotation` crate computes the next rotation date from these, so `apply` needs no calendar.
+//! [`RotationJob`] tracks the progress of the steps.
 //!
-//! A rotation has begun when AWSPENDING stands on a version that AWSCURRENT does not stand on, and has ended when
-//! AWSCURRENT moves there. A new value of the secret takes AWSPENDING away, as on AWS, except from a version that a
-//! rotation may already have set at the service behind the secret: a rollback needs the label.
+//! A rotation is in progress while AWSPENDING is on a version other than AWSCURRENT, and completes when AWSCURRENT
+//! moves to that version. As on AWS, a new secret value removes AWSPENDING. The exception is a version whose value may
+//! already be set on the target service, because a rollback needs the label.
 
 use std::sync::Arc;
 
@@ -20,32 +20,31 @@ use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::Secret;
 use crate::state::State;
 
-/// The rotation of a secret.
+/// A secret's rotation configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rotation {
     /// False after CancelRotateSecret.
     pub enabled: bool,
-    /// The ARN of the function that does it.
+    /// The ARN of the rotation function.
     pub function: Arc<str>,
-    /// The schedule; absent if the secret rotates only on request.
+    /// The schedule, or `None` if the secret rotates only on demand.
     pub rules: Option<RotationRules>,
-    /// The moment from which the next rotation is computed: the last rotation, or the last change of the value or of
-    /// these rules after it.
+    /// The time from which the next rotation is computed: the last rotation, or a later change to the value or the
+    /// rules.
     pub counted_from: Timestamp,
-    /// Time when a rotation last ended well.
+    /// When a rotation last succeeded.
     pub last_rotated: Option<Timestamp>,
 }
 
-/// The schedule of a secret's rotations. The proposer has parsed it.
+/// A rotation schedule. The proposer has parsed it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationRules {
-    /// As given.
+    /// As given in the request.
     pub schedule: RotationSchedule,
-    /// The length of the window, as given.
+    /// The length of the rotation window, as given in the request.
     pub duration: Option<Arc<str>>,
 }
 
-/// One of the two forms of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RotationSchedule {
     /// AutomaticallyAfterDays.
@@ -54,43 +53,43 @@ pub enum RotationSchedule {
     Expression(Arc<str>),
 }
 
-/// The function and the schedule of a secret's rotations, and perhaps a first rotation.
+/// Configures a secret's rotation function and schedule, and optionally starts a rotation.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RotateSecret {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
     pub target: SecretArn,
-    /// The ClientRequestToken, which names the version that the rotation makes.
+    /// The ClientRequestToken, which becomes the ID of the new version.
     pub token: VersionId,
-    /// The function; absent for the one that the secret has.
+    /// `None` keeps the current function.
     pub function: Option<Arc<str>>,
-    /// Absent for those that the secret has.
+    /// `None` keeps the current rules.
     pub rules: Option<RotationRules>,
-    /// True if a rotation begins with the command.
+    /// Whether to start a rotation now.
     pub immediately: bool,
 }
 
-/// The end of a secret's rotations.
+/// Disables rotation for a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CancelRotateSecret {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
     pub target: SecretArn,
 }
 
 debug_as_name!(RotateSecret, CancelRotateSecret);
 
 impl Secret {
-    /// The version of a rotation that has not come to its end.
+    /// Returns the version of an incomplete rotation.
     pub fn rotating(&self) -> Option<&VersionId> {
         self.holder(&StagingLabel::Pending).filter(|pending| self.holder(&StagingLabel::Current) != Some(pending))
     }
 
-    /// Returns whether AWSCURRENT is newer than the version of an unfinished rotation: the secret was given a value
-    /// since, and perhaps another server.
+    /// Returns whether AWSCURRENT is newer than the version of an incomplete rotation. If so, the secret has since been
+    /// given a new value, which may point to a different server.
     pub fn has_outdated_rotation(&self) -> bool {
         self.rotating().is_some_and(|pending| self.is_newer_than(pending))
     }
 
-    /// Returns whether AWSCURRENT is a younger version than `version`, which the secret must still have.
+    /// Returns whether AWSCURRENT is newer than `version`, or `false` if that version no longer exists.
     pub fn is_newer_than(&self, version: &VersionId) -> bool {
         let part = |id| self.version(id).map(|entry| entry.version.part);
         let current = self.holder(&StagingLabel::Current).and_then(part);
@@ -99,8 +98,8 @@ impl Secret {
 }
 
 impl State {
-    /// Puts AWSPENDING back after a new value has taken it away, if a test is made with the version, or if the service
-    /// behind the secret may have its value by now: a rollback needs the label.
+    /// Restores AWSPENDING after a new value has removed it, if a test is using the version or the target service may
+    /// already have its value. A rollback needs the label.
     pub(crate) fn keep_pending(&self, before: &Secret, labels: &mut Labels) {
         let Some(pending) = before.rotating() else { return };
         let has_value = before.version(pending).is_some_and(|entry| entry.version.value.is_some());
@@ -118,7 +117,7 @@ impl State {
         let RotateSecret { target, token, function, rules, immediately } = command;
         let secret = self.live_secret(&target)?;
         if immediately && secret.version(&token).is_some() {
-            // The same request again, unless there never was one; by now its rotation may have ended.
+            // A retry, unless rotation was never configured. The original rotation may have finished by now.
             let is_retry = secret.rotation.is_some();
             return if is_retry {
                 Ok(written(secret, Some(token)))
@@ -140,12 +139,12 @@ impl State {
             && self.rotations.jobs.get(&secret.uid).is_some_and(tests)
             && secret.rotation.as_ref().is_some_and(is_so)
         {
-            // The same request again, while its test is under way.
+            // A retry while the original request's test is in progress.
             return Ok(written(secret, None));
         }
         let before = secret.rotation.as_ref();
         let left = secret.rotating().cloned();
-        // The new rotation goes on with the version of a cancelled one.
+        // The new rotation reuses the version of a cancelled one.
         let was_cancelled = before.is_some_and(|rotation| !rotation.enabled);
         let job = self.rotations.jobs.get(&secret.uid);
         let is_busy = job.is_some_and(|job| job.is_under_way());
@@ -174,10 +173,10 @@ impl State {
         }
         match left {
             Some(left) if immediately => self.resume(uid, left, Some(token)),
-            // The rotation under way goes on by itself, if it has to; there is no place for a test beside it.
+            // The incomplete rotation resumes automatically if needed. A test cannot run alongside it.
             Some(_) => {}
             None if immediately => self.note_rotate_secret(uid, token, RotationTask::Rotate),
-            // A rotation ends with a test too, once its value is AWSCURRENT, and repairs what it finds.
+            // A rotation also ends with a test once its value is AWSCURRENT, and repairs any problem it finds.
             None if is_busy && !was_tested => {}
             None => self.note_rotate_secret(uid, token, RotationTask::Test),
         }
@@ -197,10 +196,10 @@ impl State {
     }
 }
 
-/// Has the rotation of `next` follow what its change does to AWSCURRENT.
+/// Updates the rotation timestamps of `next` if the change moves AWSCURRENT.
 ///
-/// After a value that a caller has given, the next rotation is counted from that moment. A value that the rotation has
-/// made ends it.
+/// Any new current value restarts the schedule. If the value came from the rotation, the rotation is also recorded as
+/// complete.
 pub(crate) fn follow(before: &Secret, next: &mut Secret, now: Timestamp) {
     let current = next.holder(&StagingLabel::Current);
     let Some(rotation) = next.rotation.as_deref().filter(|rotation| rotation.enabled) else { return };

@@ -1,12 +1,12 @@
-//! Rotations under way, and the end of each secret's last one.
+//! Rotation jobs: rotations in progress, and the outcome of each secret's most recent one.
 //!
-//! A rotation is a record: the step, the version that it makes, and the tries that failed. The leader writes each step
-//! down before it begins the next, so a new leader goes on with the same step and the same version. A step that was
-//! interrupted leaves nothing here: it is no failed try.
+//! A job is a state record that holds the current step, the version being created and the failed attempts. The leader
+//! commits each step before starting the next, so a new leader resumes at the same step with the same version. An
+//! interrupted step is not recorded and does not count as a failed attempt.
 //!
-//! Three tasks are done in steps. A rotation makes a version and has it become AWSCURRENT. A test gives AWSCURRENT's
-//! value to a version of its own, which goes with the test. A rollback has the service behind the secret take
-//! AWSCURRENT's value again, and gives up what the rotation has made.
+//! A job runs one of three tasks. A rotation creates a version and makes it AWSCURRENT. A test copies the AWSCURRENT
+//! value into a temporary version, which is removed when the test ends. A rollback sets the AWSCURRENT value on the
+//! target service again and abandons the rotation's version.
 
 use std::sync::Arc;
 
@@ -27,14 +27,14 @@ use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// Tasks that are done in steps.
+/// The task that a rotation job runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RotationTask {
-    /// A new value for the secret.
+    /// Gives the secret a new value.
     Rotate,
-    /// The test of a new configuration: testSecret alone.
+    /// Tests a new configuration by running only testSecret.
     Test,
-    /// The way back to AWSCURRENT: setSecret and testSecret.
+    /// Restores the AWSCURRENT value by running setSecret and testSecret.
     RollBack,
 }
 
@@ -47,7 +47,7 @@ impl RotationTask {
         }
     }
 
-    /// The step after one; `None` when it was the last.
+    /// Returns the step after `step`, or `None` if it is the last.
     const fn step_after(self, step: RotationStep) -> Option<RotationStep> {
         match (self, step) {
             (Self::Rotate, step) => step.next(),
@@ -57,98 +57,87 @@ impl RotationTask {
     }
 }
 
-/// Result of a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RotationResult {
-    /// All steps were done.
+    /// All steps completed.
     Succeeded,
-    /// A step has failed as often as it may. A version with AWSPENDING is taken up again by the next window.
+    /// A step ran out of attempts. The next window resumes with the AWSPENDING version, if there is one.
     Failed,
-    /// The rotations of the secret were cancelled, or the secret was scheduled for deletion.
+    /// Rotation was cancelled, or the secret was scheduled for deletion.
     Cancelled,
-    /// The secret got another value, or AWSPENDING moved to another version.
+    /// The secret was given a different value, or AWSPENDING moved to another version.
     Superseded,
-    /// The rotation was taken back.
     RolledBack,
 }
 
-/// A step that was done.
+/// A completed rotation step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RotationStepDone {
-    /// The step.
     pub step: RotationStep,
-    /// Time when the step was done.
     pub at: Timestamp,
 }
 
-/// The last try that failed.
+/// The most recent failed attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationFailure {
-    /// The step that failed.
     pub step: RotationStep,
-    /// Time of the failure.
     pub at: Timestamp,
-    /// Reason of the failure, without any value.
+    /// Never contains a secret value.
     pub reason: Arc<str>,
 }
 
-/// A rotation of a secret, under way or ended. A secret has one at most, the last.
+/// A secret's current or most recent rotation. Each secret has at most one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationJob {
-    /// The secret.
     pub secret: SecretUid,
-    /// The version that the rotation makes.
+    /// The version that the rotation creates.
     pub token: VersionId,
-    /// The token of the request that has taken up what another one had left.
+    /// The token of the request that resumed an incomplete rotation.
     pub request: Option<VersionId>,
-    /// The task.
     pub task: RotationTask,
-    /// Time when the rotation began.
     pub began: Timestamp,
-    /// End of the rotation's window; absent if a caller has asked for the rotation.
+    /// The end of the rotation window, or `None` for an on-demand rotation.
     pub until: Option<Timestamp>,
-    /// The step that is under way, or that was last.
+    /// The current step, or the last one if the job has ended.
     pub step: RotationStep,
-    /// Failed tries of that step; of a rollback, those of all its steps.
+    /// Failed attempts at the current step. For a rollback, the total over all steps.
     pub failures: u32,
-    /// Time before which the step is not tried again.
+    /// The earliest time to retry the step.
     pub retry_at: Option<Timestamp>,
-    /// True if setSecret may have begun for this version, so that its value must be kept.
+    /// Whether setSecret may have started for this version. If so, its value must be retained.
     pub is_set: bool,
-    /// Steps that were done, in their order.
+    /// Completed steps, in order.
     pub done: Vec<RotationStepDone>,
-    /// The last failure of any step.
+    /// The most recent failure of any step.
     pub last_failure: Option<RotationFailure>,
-    /// End and result of the rotation; absent while it is under way.
+    /// The end time and outcome, or `None` while the job is in progress.
     pub ended: Option<(Timestamp, RotationResult)>,
 }
 
 impl RotationJob {
-    /// Returns whether steps are left to do.
     pub const fn is_under_way(&self) -> bool {
         self.ended.is_none()
     }
 
-    /// Returns whether the rotation has to go on: it ended too early, and the service behind the secret may have the
-    /// new value while applications get the old one. A rotation that was cancelled goes on when the secret is to rotate
-    /// again.
+    /// Returns whether the rotation must be resumed: it stopped early, and the target service may have the new value
+    /// while applications still get the old one. A cancelled rotation resumes once rotation is enabled again.
     pub fn has_to_go_on(&self, secret: &Secret) -> bool {
         self.was_left_behind() && self.has_left_a_value(secret) && self.is_wanted(secret)
     }
 
-    /// Returns whether the service behind the secret has to get the secret's value again: the secret got another value,
-    /// perhaps a former one, while the service may have the value of the rotation.
+    /// Returns whether the secret's value must be set on the target service again: the secret was given a different
+    /// value, possibly an earlier one, while the service may have the rotation's value.
     pub fn has_to_go_back(&self, secret: &Secret) -> bool {
         self.was_overtaken(secret) && self.is_wanted(secret)
     }
 
-    /// The same, but also for a secret that is to rotate no more.
+    /// Like [`Self::has_to_go_back`], but also true if rotation is disabled or the secret is scheduled for deletion.
     pub fn was_overtaken(&self, secret: &Secret) -> bool {
         matches!(self.ended, Some((_, RotationResult::Superseded))) && self.has_left_a_value(secret)
     }
 
-    /// Returns whether the service behind the secret may have the value of this rotation, although the rotation did not
-    /// succeed and was not taken back.
+    /// Returns whether the target service may have this rotation's value even though the rotation neither succeeded nor
+    /// was rolled back.
     pub fn may_be_in_force(&self, secret: &Secret) -> bool {
         let has_its_place =
             matches!(self.ended, None | Some((_, RotationResult::Succeeded | RotationResult::RolledBack)));
@@ -160,13 +149,13 @@ impl RotationJob {
         matches!(self.ended, Some((_, RotationResult::Failed | RotationResult::Cancelled)))
     }
 
-    /// Returns whether the service behind the secret may have the value that stands under AWSPENDING.
+    /// Returns whether the target service may have the AWSPENDING value.
     fn has_left_a_value(&self, secret: &Secret) -> bool {
         self.is_set && self.task != RotationTask::Test && secret.rotating() == Some(&self.token)
     }
 
     fn is_wanted(&self, secret: &Secret) -> bool {
-        // A rollback is of use also if the secret is to rotate no more.
+        // A rollback is useful even if rotation is disabled.
         let is_on = |rotation: &Arc<Rotation>| rotation.enabled || self.task == RotationTask::RollBack;
         !secret.is_scheduled_for_deletion() && secret.rotation.as_ref().is_some_and(is_on)
     }
@@ -190,61 +179,59 @@ impl RotationJob {
     }
 }
 
-/// A change of a rotation.
+/// Updates a rotation job.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ChangeRotation {
-    /// The secret; gone by now means Conflict.
+    /// The command conflicts if the secret no longer exists.
     pub target: SecretArn,
-    /// The version that the rotation makes. The version of another rotation means Conflict.
+    /// The version that the rotation creates. The command conflicts if it belongs to a different rotation.
     pub token: VersionId,
-    /// The change.
     pub change: RotationChange,
 }
 
-/// Changes of a rotation. Conflict answers changes that come too late.
+/// An update to a rotation job. Outdated updates are rejected with Conflict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RotationChange {
-    /// The rotation's window has begun. The version is a new one, or the one that has AWSPENDING from before.
+    /// The rotation window has opened. The version is either new or the existing AWSPENDING version.
     Begin {
-        /// The moment that the window was computed from.
+        /// The time from which the window was computed.
         counted_from: Timestamp,
-        /// The end of the window.
         until: Timestamp,
     },
-    /// A test needs its version.
+    /// Creates the temporary version for a test.
     Sample,
-    /// A step is done.
+    /// A step completed.
     Done(RotationStep),
-    /// A step has come to nothing.
+    /// A step failed.
     Failed {
-        /// The step.
         step: RotationStep,
-        /// Reason of the failure, without any value.
+        /// Never contains a secret value.
         reason: Arc<str>,
-        /// Time of the next try; absent if there is none.
+        /// When to retry, or `None` to give up.
         retry_at: Option<Timestamp>,
     },
-    /// A caller wants the step tried again at once.
+    /// A caller requested an immediate retry of the step.
     Retry,
-    /// A caller wants AWSCURRENT's value back in force.
+    /// A caller requested a rollback to the AWSCURRENT value.
     RollBack,
 }
 
 debug_as_name!(ChangeRotation);
 
-/// Facts of one state that decide when secrets are rotated. A clone costs nothing.
+/// The part of the state that determines when secrets rotate. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rotations {
-    /// Automatic rotations of secrets: made of the secrets, and kept nowhere else.
+    /// Index of secrets with automatic rotation. Derived from the secrets, not persisted.
     pub(crate) configured: OrdMap<SecretUid, Arc<Rotation>>,
-    /// Rotations of the secrets that have, or have had, one.
+    /// The current or most recent job of each secret that has had one.
     pub(crate) jobs: Table<RotationJob>,
     pub(crate) rotators: Table<RegisteredRotator>,
 }
 
 impl Rotations {
-    /// The secrets whose facts differ from those of `earlier`, each at least once. The cost is that of the difference.
-    /// When a rotator comes or goes, that may be all secrets that were ever rotated.
+    /// Returns the secrets whose rotation state differs from `earlier`, possibly with duplicates. The cost is
+    /// proportional to the difference. If a rotator was added or removed, the result includes every secret that has
+    /// ever been rotated.
     pub fn changed_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = SecretUid> + use<'a> {
         let configured = earlier.configured.diff(&self.configured).map(|item| key_of(&item));
         let jobs = earlier.jobs.diff(&self.jobs).map(|item| key_of(&item));
@@ -252,17 +239,17 @@ impl Rotations {
         configured.chain(jobs).chain(by_rotators.into_iter().flatten())
     }
 
-    /// The automatic rotation of a secret; `None` if it has none.
+    /// Returns a secret's rotation configuration if it rotates automatically.
     pub fn configured(&self, secret: SecretUid) -> Option<&Arc<Rotation>> {
         self.configured.get(&secret)
     }
 
-    /// The last rotation of a secret.
+    /// Returns a secret's current or most recent rotation.
     pub fn job(&self, secret: SecretUid) -> Option<&Arc<RotationJob>> {
         self.jobs.get(&secret)
     }
 
-    /// Rotations under way, and the last ones that have ended.
+    /// Returns the current or most recent rotation of every secret.
     pub fn jobs(&self) -> impl Iterator<Item = &Arc<RotationJob>> {
         self.jobs.values()
     }
@@ -277,17 +264,17 @@ fn key_of<V>(item: &DiffItem<'_, '_, SecretUid, V>) -> SecretUid {
 }
 
 impl State {
-    /// The last rotation of a secret, under way or ended.
+    /// Returns a secret's current or most recent rotation.
     pub fn rotation_job(&self, secret: SecretUid) -> Option<&Arc<RotationJob>> {
         self.rotations.jobs.get(&secret)
     }
 
-    /// The secrets that rotate by a schedule, from a number on.
+    /// Returns the secrets that rotate on a schedule, starting at UID `first`.
     pub fn rotating_from(&self, first: SecretUid) -> impl Iterator<Item = &Arc<Secret>> {
         self.rotations.configured.range(first..).filter_map(|(uid, _)| self.secrets.get(uid))
     }
 
-    /// The facts that decide when secrets are rotated.
+    /// Returns a snapshot of the state that determines when secrets rotate.
     pub fn rotations(&self) -> Rotations {
         self.rotations.clone()
     }
@@ -304,7 +291,7 @@ impl State {
                 job.failures = job.failures.saturating_add(1);
                 job.retry_at = retry_at;
                 if job.task == RotationTask::RollBack {
-                    // The service may have another value than it was given, for a rotation was at it too.
+                    // A concurrent rotation step may have overwritten the value on the service, so set it again.
                     job.step = RotationStep::SetSecret;
                 }
                 job.last_failure = Some(RotationFailure { step, at: self.stamped, reason });
@@ -320,7 +307,7 @@ impl State {
         }
     }
 
-    /// Has the first rotation of a configuration begin, or its test. The same request again finds what it has begun.
+    /// Starts the first rotation or the test of a configuration. Idempotent for the same token and task.
     pub(crate) fn note_rotate_secret(&mut self, secret: SecretUid, token: VersionId, task: RotationTask) {
         let known = self.rotations.jobs.get(&secret).is_some_and(|job| job.token == token && job.task == task);
         if !known {
@@ -359,7 +346,7 @@ impl State {
                 Ok(applied)
             }
             Err(Refusal::Api(error)) => {
-                // No caller waits for the result, and the next window tries again.
+                // No caller is waiting for the result. The next window retries.
                 let reason = error.message.into_owned().into();
                 job.last_failure = Some(RotationFailure { step: job.step, at: self.stamped, reason });
                 job.ended = Some((self.stamped, RotationResult::Failed));
@@ -370,10 +357,10 @@ impl State {
         }
     }
 
-    /// The secret with a version that has AWSPENDING and no value yet.
+    /// Returns the secret with a new AWSPENDING version that has no value yet.
     ///
     /// # Errors
-    /// Conflict when there is a version of that id, LimitExceeded.
+    /// Conflict if the version ID is in use; LimitExceeded if the version quota is reached.
     pub(crate) fn with_placeholder(&self, secret: &Secret, token: &VersionId) -> Result<Secret, Refusal> {
         if secret.version(token).is_some() {
             return Err(Refusal::Conflict);
@@ -410,7 +397,7 @@ impl State {
         if is_last && job.task == RotationTask::Rotate && secret.holder(&StagingLabel::Current) != Some(token) {
             return Err(Refusal::Conflict);
         }
-        // A way back may do one several times, and its tries are those of all its steps.
+        // A rollback may repeat a step, and it counts failures across all its steps.
         job.done.retain(|done| done.step != step);
         job.done.push(RotationStepDone { step, at: self.stamped });
         if job.task != RotationTask::RollBack {
@@ -452,8 +439,8 @@ impl State {
         Ok(written(secret, Some(token)))
     }
 
-    /// Has a rotation that was left unfinished go on with its version, from the first step, for the request of that
-    /// token.
+    /// Restarts an incomplete rotation from the first step, reusing its version. `request` is the token of the request
+    /// that resumed it.
     pub(crate) fn resume(&mut self, secret: SecretUid, token: VersionId, request: Option<VersionId>) {
         let Some(found) = self.secrets.get(&secret) else { return };
         let is_set = is_set(found, self.rotations.jobs.get(&secret).map(AsRef::as_ref));
@@ -472,7 +459,7 @@ impl State {
         let before = before.as_deref().filter(|job| job.token == token);
         match before.filter(|job| job.is_under_way()).map(|job| job.task) {
             Some(RotationTask::Test) => return Err(Refusal::Conflict),
-            // The same request again.
+            // A retry of the same request.
             Some(RotationTask::RollBack) => return Ok(written(secret, Some(token))),
             Some(RotationTask::Rotate) | None => {}
         }
@@ -487,7 +474,7 @@ impl State {
         Ok(written(secret, Some(token)))
     }
 
-    /// Returns whether a rotation is about to make that version AWSCURRENT.
+    /// Returns whether a rotation is about to make `version` AWSCURRENT.
     pub(crate) fn is_finishing(&self, secret: &Secret, version: Option<&VersionId>) -> bool {
         let is_it = |job: &&Arc<RotationJob>| {
             job.is_under_way()
@@ -497,7 +484,7 @@ impl State {
         self.rotations.jobs.get(&secret.uid).is_some_and(|job| is_it(&job))
     }
 
-    /// The rotation under way that makes that version, at that step.
+    /// Returns the in-progress job if it creates version `token` and is at `step`. Otherwise fails with Conflict.
     fn job_at(&self, secret: &Secret, token: &VersionId, step: RotationStep) -> Result<RotationJob, Refusal> {
         let job = self.rotations.jobs.get(&secret.uid);
         let job = job.filter(|job| job.is_under_way() && job.token == *token && job.step == step);
@@ -509,7 +496,7 @@ impl State {
         self.rotations.jobs.put(job);
     }
 
-    /// Ends a rotation, and removes the version or the label that only a test or a rollback has needed.
+    /// Ends a job and removes the version or label that only a test or rollback needed.
     fn end_job(&mut self, secret: &Arc<Secret>, job: RotationJob, result: RotationResult) {
         let mut next = secret.as_ref().clone();
         match (job.task, result) {
@@ -525,8 +512,8 @@ impl State {
         }
     }
 
-    /// Ends a rotation under way if a change of its secret demands that. A rotation that has failed does not go on by
-    /// itself either once a caller has given the secret another value.
+    /// Ends an in-progress job if a change to its secret requires it. A failed rotation is also no longer resumed
+    /// automatically once a caller gives the secret a different value.
     pub(crate) fn follow_by_job(&mut self, before: &Secret, next: &mut Secret) {
         let Some(job) = self.rotations.jobs.get(&next.uid) else { return };
         if !job.is_under_way() {
@@ -535,12 +522,12 @@ impl State {
                 let ended = Some((self.stamped, RotationResult::Superseded));
                 self.put_job(RotationJob { ended, ..job.as_ref().clone() });
             } else if is_to_end(next) && !is_to_end(before) {
-                // The leader follows the jobs, and not the secrets.
+                // The leader watches jobs, not secrets, so update the job to wake it.
                 self.put_job(RotationJob { retry_at: Some(self.stamped), ..job.as_ref().clone() });
             }
             return;
         }
-        // The way back may be gone after the rotations have been cancelled.
+        // A rollback may run even after rotation was cancelled.
         let is_enabled = next.rotation.as_ref().is_some_and(|rotation| rotation.enabled);
         let goes_on = is_enabled || job.task == RotationTask::RollBack;
         let result = if !goes_on || next.is_scheduled_for_deletion() {
@@ -557,7 +544,7 @@ impl State {
         self.put_job(ended);
     }
 
-    /// Keeps the index of secrets that rotate by themselves.
+    /// Updates the index of secrets with automatic rotation.
     pub(crate) fn note_rotation(&mut self, secret: &Secret) {
         match &secret.rotation {
             Some(rotation) if rotates_by_itself(secret) => {
@@ -566,7 +553,7 @@ impl State {
                     self.rotations.configured.insert(secret.uid, rotation.clone());
                 }
             }
-            // Most secrets never do, and a removal copies what it passes.
+            // Most secrets never rotate, and even a no-op removal copies the tree nodes on its path.
             _ if !self.rotations.configured.contains_key(&secret.uid) => {}
             _ => {
                 self.rotations.configured.remove(&secret.uid);
@@ -580,7 +567,7 @@ impl State {
         self.past_rotations.remove(&secret);
     }
 
-    /// The index of secrets that rotate by themselves says what the secrets say.
+    /// Checks that every entry in the automatic rotation index matches its secret.
     pub(crate) fn invariant_rotations_are_of_secrets(&self) -> Result<(), BrokenInvariant> {
         for (uid, rotation) in &self.rotations.configured {
             let secret = self.secrets.get(uid).filter(|secret| rotates_by_itself(secret));
@@ -591,7 +578,7 @@ impl State {
         Ok(())
     }
 
-    /// A secret that rotates by itself is in the index.
+    /// Checks that a secret is in the index if and only if it rotates automatically.
     pub(crate) fn invariant_rotation_is_found(&self, secret: &Secret) -> Result<(), BrokenInvariant> {
         let is_found = self.rotations.configured.contains_key(&secret.uid) == rotates_by_itself(secret);
         let key = || RecordKey::numbered(RecordKind::Secret, secret.uid.0);
@@ -604,8 +591,8 @@ fn rotates_by_itself(secret: &Secret) -> bool {
     !secret.is_scheduled_for_deletion() && secret.rotation.as_ref().is_some_and(is_on)
 }
 
-/// Returns whether setSecret may have begun for the version with AWSPENDING. If its rotation was forgotten, a version
-/// with a value counts.
+/// Returns whether setSecret may have started for the AWSPENDING version. If that version's job is no longer recorded,
+/// assumes so whenever the version has a value.
 fn is_set(secret: &Secret, job: Option<&RotationJob>) -> bool {
     let pending = secret.rotating();
     match job.filter(|job| Some(&job.token) == pending) {
@@ -614,7 +601,7 @@ fn is_set(secret: &Secret, job: Option<&RotationJob>) -> bool {
     }
 }
 
-/// Returns whether a change gives the secret a value that is not the rotation's, or takes AWSPENDING from the
+/// Returns whether a change gives the secret a value other than the rotation's, or removes AWSPENDING from the
 /// rotation's version.
 fn is_superseded(before: &Secret, next: &Secret, token: &VersionId) -> bool {
     let current = next.holder(&StagingLabel::Current);
@@ -624,7 +611,7 @@ fn is_superseded(before: &Secret, next: &Secret, token: &VersionId) -> bool {
     current != before.holder(&StagingLabel::Current) || next.holder(&StagingLabel::Pending) != Some(token)
 }
 
-/// Removes the version that a test was made with, unless it has got another label.
+/// Removes a test's temporary version, unless it has gained another label.
 fn drop_sample(secret: &mut Secret, token: &VersionId) {
     if secret.rotating() == Some(token) {
         labels::detach(&mut secret.labels, &StagingLabel::Pending);

@@ -1,7 +1,7 @@
-//! Rotators, which carry out rotations. Each has the ARN of a Lambda function, since RotateSecret takes one.
+//! Registry of rotators, which perform rotations. Each has a Lambda function ARN, because RotateSecret expects one.
 //!
-//! The hosts that a built-in rotator may reach stand here, and never in a secret: a caller that may write a secret must
-//! not choose the hosts that the cluster connects to.
+//! The hosts that a built-in rotator may connect to are stored here and never in a secret: permission to write a secret
+//! must not let a caller choose which hosts the cluster connects to.
 
 use std::sync::Arc;
 
@@ -11,62 +11,48 @@ use crate::outcome::{Applied, Outcome, Refusal};
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// A rotator that secrets of its account and region can be rotated by.
+/// A rotator available to the secrets of one account and region.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RegisteredRotator {
-    /// The record's number.
     pub uid: u64,
-    /// Account and region.
     pub namespace: Namespace,
-    /// Name of the rotator, unique in the account and region.
+    /// Unique within the account and region.
     pub name: Arc<str>,
-    /// Terms of the rotator.
     pub terms: RotatorTerms,
-    /// Time when the rotator was registered.
     pub created: Timestamp,
 }
 
-/// Terms of a rotator, as given when it is registered.
+/// A rotator's settings, as given at registration.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RotatorTerms {
-    /// Kind of the rotator.
     pub kind: RotatorKind,
-    /// Authorities for the other side's certificate, in PEM; absent for those of the system.
+    /// PEM-encoded CA certificates for verifying the server, or `None` for the system trust store.
     pub ca: Option<Arc<str>>,
-    /// Longest time of a step.
+    /// The timeout for each step.
     pub timeout_ms: u64,
-    /// Steps that the rotator carries out at once, at most.
+    /// The maximum number of concurrent steps.
     pub at_once: u32,
 }
 
-/// Kinds of rotators.
 #[derive(Clone, PartialEq, Eq)]
 pub enum RotatorKind {
-    /// A rotator that is part of this software.
+    /// A database rotator built into Conclave.
     BuiltIn {
-        /// Kind of the databases that it serves.
         database: Database,
-        /// Hosts, users and secrets that the rotator may use.
         reach: Reach,
-        /// The least protection of its connections; absent for what follows from authorities and secrets.
+        /// The minimum TLS mode for connections. If `None`, it is derived from the CA setting and the secrets.
         tls_mode: Option<TlsMode>,
     },
-    /// A service that takes the calls of Lambda.
-    Lambda {
-        /// URL of the service.
-        url: Arc<str>,
-    },
-    /// A service that speaks `conclave.rotator.v1`.
-    Grpc {
-        /// URL of the service.
-        url: Arc<str>,
-    },
+    /// A service that implements the Lambda invocation API.
+    Lambda { url: Arc<str> },
+    /// A service that implements `conclave.rotator.v1`.
+    Grpc { url: Arc<str> },
 }
 
-/// The databases that have a rotator of their own.
+/// The databases that have a built-in rotator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Database {
-    /// PostgreSQL, and databases that speak its protocol.
+    /// PostgreSQL and wire-compatible databases.
     Postgres,
     /// MySQL and MariaDB.
     MySql,
@@ -74,43 +60,38 @@ pub enum Database {
     MongoDb,
 }
 
-/// Hosts, users and secrets that a built-in rotator may use, as they were given.
+/// The hosts, users and secrets that a built-in rotator may use, as given at registration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reach {
-    /// Hosts that it may connect to, by name.
+    /// Host names that it may connect to.
     pub hosts: Vec<Arc<str>>,
-    /// The same by address, in CIDR notation.
+    /// Address ranges that it may connect to, in CIDR notation.
     pub cidrs: Vec<Arc<str>>,
-    /// Patterns of the users that it may change.
+    /// Patterns for the database users that it may modify.
     pub users: Vec<Arc<str>>,
-    /// ARNs of the secrets that it may log in with to change others.
+    /// ARNs of the secrets that it may log in with to modify other users.
     pub master_secrets: Vec<Arc<str>>,
 }
 
-/// A new rotator.
+/// Registers a rotator.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CreateRotator {
-    /// Account and region.
     pub namespace: Namespace,
-    /// Name of the rotator.
     pub name: Arc<str>,
-    /// Terms of the rotator.
     pub terms: RotatorTerms,
 }
 
-/// The end of a rotator. Secrets that name it cannot be rotated until there is another one of that name.
+/// Deletes a rotator. Secrets that refer to it cannot rotate until another is registered under the same name.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DeleteRotator {
-    /// Account and region.
     pub namespace: Namespace,
-    /// Name of the rotator.
     pub name: Arc<str>,
 }
 
 debug_as_name!(RegisteredRotator, RotatorTerms, RotatorKind, CreateRotator, DeleteRotator);
 
 impl RegisteredRotator {
-    /// The ARN that RotationLambdaARN takes.
+    /// Returns the ARN to pass as RotationLambdaARN.
     pub fn arn(&self) -> String {
         let Namespace { account, region } = &self.namespace;
         format!("arn:aws:lambda:{region}:{account}:function:{}", self.name)
@@ -118,8 +99,8 @@ impl RegisteredRotator {
 }
 
 impl State {
-    /// The rotator of that ARN, if it is of that account and region. A version or an alias of a function is another
-    /// ARN.
+    /// Returns the rotator with this ARN, if it is in `namespace`. An ARN qualified with a function version or alias
+    /// does not match.
     pub fn rotator(&self, namespace: &Namespace, arn: &str) -> Option<&Arc<RegisteredRotator>> {
         let Namespace { account, region } = namespace;
         let name = arn.strip_prefix("arn:aws:lambda:")?.strip_prefix(region.as_str())?.strip_prefix(':')?;
@@ -127,7 +108,7 @@ impl State {
         self.rotations.rotators.get(&(namespace.clone(), Arc::from(name)))
     }
 
-    /// The rotators of an account and region, by name.
+    /// Returns the rotators in `namespace`, sorted by name.
     pub fn rotators<'a>(&'a self, namespace: &'a Namespace) -> impl Iterator<Item = &'a Arc<RegisteredRotator>> {
         let from = (namespace.clone(), Arc::from(""));
         let all = self.rotations.rotators.range(from..).take_while(move |((of, _), _)| of == namespace);
@@ -141,7 +122,7 @@ impl State {
         }
         let key = (namespace.clone(), name.clone());
         if let Some(known) = self.rotations.rotators.get(&key) {
-            // The same request again has been carried out.
+            // A retry of the same request succeeds.
             return if known.terms == terms { Ok(Applied::RotatorChanged) } else { Err(exists(&name).into()) };
         }
         if self.rotations.rotators.len() >= limits::ROTATORS {
@@ -152,7 +133,7 @@ impl State {
         Ok(Applied::RotatorChanged)
     }
 
-    /// Removes all rotators of an account, of which there are at most [`limits::ROTATORS`].
+    /// Removes all of an account's rotators. There are at most [`limits::ROTATORS`].
     pub(crate) fn purge_rotators_of(&mut self, account: AccountId) {
         let own: Vec<_> = self.rotations.rotators.keys().filter(|(of, _)| of.account == account).cloned().collect();
         own.iter().for_each(|key| _ = self.rotations.rotators.remove(key));

@@ -5,19 +5,19 @@ use types::SecretArn;
 
 use crate::secrets::secret::SecretUid;
 
-/// Finds a secret by its full ARN.
+/// Maps full ARNs to secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Arns(OrdMap<Key, SecretUid>);
 
-/// An ARN by its end first. ARNs begin alike and end at random, so the end, which lies in the map's own nodes, decides
-/// nearly every comparison.
+/// An ARN ordered by its suffix first. ARNs share long prefixes and end in random characters, so the suffix, stored
+/// inline in the map's nodes, decides almost every comparison.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
     end: [u8; 8],
     arn: SecretArn,
 }
 
-/// An ARN and its secret, to be sorted.
+/// A sortable entry for bulk construction.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry(Key, SecretUid);
 
@@ -35,7 +35,7 @@ impl Key {
 }
 
 impl Arns {
-    /// The index of many secrets; or the later one of two of one ARN.
+    /// Builds the index in bulk. If two secrets share an ARN, fails with the UID of the later one.
     pub(crate) fn of_entries(mut entries: Vec<Entry>) -> Result<Self, SecretUid> {
         entries.sort_unstable();
         let twice = entries.windows(2).find(|pair| pair[0].0 == pair[1].0);

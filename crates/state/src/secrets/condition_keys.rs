@@ -1,8 +1,8 @@
-//! The facts about a secret that policies may ask for: its tags, and the function that rotates it.
+//! The attributes of a secret that policy conditions can reference: its tags and its rotation function.
 //!
-//! A write that was allowed by these facts is decided again if they have changed, but only where a policy of the caller
-//! or of the secret looks at them. A stale read of such a caller becomes a linearizable one. For everybody else tags
-//! are data: a stream of changes would otherwise keep writes from being applied.
+//! If these attributes change after a write was authorized, the write is authorized again, but only if the caller's or
+//! the secret's policies reference them. For such a caller, stale reads are upgraded to linearizable reads. For all
+//! other callers tags are plain data, since otherwise a stream of tag changes could starve writes.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::secrets::secret::Secret;
 use crate::state::State;
 
 impl State {
-    /// The secret whose facts a command may change.
+    /// Returns the target secret if `command` may change its condition attributes.
     pub(crate) fn with_facts_before(&self, command: &Command) -> Option<Arc<Secret>> {
         let may_change = matches!(
             command,
@@ -27,7 +27,7 @@ impl State {
         self.secret_by_arn(command.target().filter(|_| may_change)?).cloned()
     }
 
-    /// Notes that the facts of a secret have changed, if they have.
+    /// Updates `facts_changed_at` if the secret's tags or rotation function differ from `before`.
     pub(crate) fn note_facts(&mut self, index: u64, before: &Secret) {
         let function = |rotation: &Option<Arc<Rotation>>| rotation.as_ref().map(|rotation| rotation.function.clone());
         let Some(secret) = self.secrets.get(&before.uid) else { return };
@@ -37,19 +37,19 @@ impl State {
         }
     }
 
-    /// Returns whether the facts of a secret are what they were at that index, or no decision for the principal looks
-    /// at them.
+    /// Returns `true` if the secret's condition attributes are unchanged since `decided_at`, or if no policy that
+    /// applies to the request references them.
     pub(crate) fn facts_unchanged_since(&self, primary: &Secret, principal: &Principal, decided_at: u64) -> bool {
         let own = || self.resource_policy_of(primary).is_some_and(|policy| policy.asks_of_secrets());
         primary.facts_changed_at <= decided_at || !(self.asks_of_secrets(principal) || own())
     }
 
-    /// Returns whether a policy of the principal looks at facts of secrets.
+    /// Returns `true` if any of the principal's policies has a condition on a secret's attributes.
     pub fn asks_of_secrets(&self, principal: &Principal) -> bool {
         self.has_policy(principal, Policy::asks_of_secrets)
     }
 
-    /// Returns whether a policy of the principal asks for the labels of keys.
+    /// Returns `true` if any of the principal's policies has a condition on an encryption key's tags or aliases.
     pub(crate) fn asks_of_keys(&self, principal: &Principal) -> bool {
         self.has_policy(principal, Policy::asks_of_keys)
     }

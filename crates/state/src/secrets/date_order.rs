@@ -1,8 +1,7 @@
-//! The secrets of a region in the order of a date, for listings.
+//! Date-ordered indexes of a region's secrets, for sorted listings.
 //!
-//! No state keeps such an order: every write of a secret would have to move it there, on each node, for listings that
-//! hardly anybody asks for. An order is made of one state for a node that is asked, and then follows later states at
-//! the cost of what has changed.
+//! The state does not maintain these indexes: every write would have to update them on every node, and such listings
+//! are rare. A node builds an index on demand, then updates it for later states at a cost proportional to the changes.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -15,20 +14,19 @@ use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
 use crate::store::table::Each;
 
-/// Dates that secrets are listed by.
+/// A date that secrets can be sorted by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SecretDate {
-    /// LastChangedDate.
+    /// `LastChangedDate`.
     Changed,
-    /// LastAccessedDate; a secret that was never read comes first.
+    /// `LastAccessedDate`. Secrets that were never read sort first.
     Accessed,
 }
 
-/// A place in an order. Secrets of one date are in the order of their creation.
+/// A position in a date order. Secrets with the same date are in creation order.
 pub type DatedPlace = (Option<Timestamp>, SecretUid);
 
 impl SecretDate {
-    /// The place of a secret.
     pub fn place_of(self, secret: &Secret) -> DatedPlace {
         match self {
             Self::Changed => (Some(secret.last_changed), secret.uid),
@@ -37,28 +35,28 @@ impl SecretDate {
     }
 }
 
-/// All secrets and replicas of an account in a region, in the order of a date on one state. A clone costs nothing.
+/// The secrets and replicas of one account and region in a given state, sorted by date. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DateOrder {
     namespace: Namespace,
     date: SecretDate,
     places: OrdSet<DatedPlace>,
-    /// The secrets and the replicas of all accounts on that state, to tell what has changed.
+    /// The secrets and replicas of all accounts in that state, retained to diff against later states.
     secrets: OrdMap<SecretUid, Arc<Secret>>,
     replicas: OrdMap<SecretUid, Arc<Secret>>,
 }
 
-/// A secret before and after a change; absent where it was not there.
+/// A secret before and after a change. `None` where it did not exist.
 type Changed<'a> = (Option<&'a Arc<Secret>>, Option<&'a Arc<Secret>>);
 
-/// An order that is being made, secret by secret, so that its maker can let others run in between.
+/// Builds a [`DateOrder`] one secret at a time, so that the caller can yield between steps.
 pub struct DateOrdering<'a> {
     made: DateOrder,
     changes: Each<'a, Changed<'a>>,
 }
 
 impl DateOrder {
-    /// Begins the order of a state.
+    /// Starts building the order for `state`.
     pub fn of<'a>(state: &'a State, namespace: &Namespace, date: SecretDate) -> DateOrdering<'a> {
         let uids = state.namespace(namespace).into_iter().flat_map(|index| &index.by_creation);
         let made = Self {
@@ -71,40 +69,36 @@ impl DateOrder {
         DateOrdering { made, changes: Box::new(uids.map(|uid| (None, state.secret(*uid)))) }
     }
 
-    /// Begins the order of another state. There is a step for each secret of any account that differs.
+    /// Starts updating the order to `state`. Takes one step for each secret that differs, in any account.
     pub fn following<'a>(&'a self, state: &'a State) -> DateOrdering<'a> {
         let (secrets, replicas) = (&state.secrets, &state.replicas.shown);
         let changes = self.secrets.diff(secrets).chain(self.replicas.diff(replicas)).map(move |item| match item {
             DiffItem::Add(_, new) => (None, Some(new)),
             DiffItem::Update { old: (_, old), new: (_, new) } => (Some(old), Some(new)),
-            // A replica that becomes a secret of its own is gone from one map only.
+            // A promoted replica leaves the replica map but still exists as a secret.
             DiffItem::Remove(uid, old) => (Some(old), state.secret(*uid)),
         });
         let made = Self { secrets: secrets.clone(), replicas: replicas.clone(), ..self.clone() };
         DateOrdering { made, changes: Box::new(changes) }
     }
 
-    /// The account and region.
     pub const fn namespace(&self) -> &Namespace {
         &self.namespace
     }
 
-    /// The date.
     pub const fn date(&self) -> SecretDate {
         self.date
     }
 
-    /// Number of secrets.
     pub fn len(&self) -> usize {
         self.places.len()
     }
 
-    /// Returns whether there is no secret.
     pub fn is_empty(&self) -> bool {
         self.places.is_empty()
     }
 
-    /// The secrets behind a place, or before it from the newest date back.
+    /// Returns the secrets after `place`, or those before it in reverse order if `descending` is set.
     pub fn secrets_from(&self, place: Option<DatedPlace>, descending: bool) -> Each<'_, SecretUid> {
         let place = place.map_or(Bound::Unbounded, Bound::Excluded);
         if descending {
@@ -116,7 +110,7 @@ impl DateOrder {
 }
 
 impl DateOrdering<'_> {
-    /// Places one more secret; false once all are in their places.
+    /// Processes one secret. Returns `false` when none are left.
     pub fn step(&mut self) -> bool {
         let Some((before, after)) = self.changes.next() else { return false };
         let DateOrder { namespace, date, places, .. } = &mut self.made;
@@ -131,7 +125,7 @@ impl DateOrdering<'_> {
         true
     }
 
-    /// The order, once no step is left.
+    /// Returns the order. Call this only after `step` has returned `false`.
     pub fn finish(self) -> DateOrder {
         self.made
     }

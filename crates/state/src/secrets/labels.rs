@@ -1,24 +1,24 @@
-//! Moves of staging labels between the versions of a secret.
+//! Moves staging labels between the versions of a secret.
 //!
-//! A label is an entry of a sorted list that names its one holder, so no label can be on two versions. The
-//! rules are those that were recorded from AWS; a write of a value is [`attach`], and the move of AWSCURRENT
-//! alone is [`move_current`].
+//! Labels are stored as a sorted list that maps each label to one version, so a label can never be on two versions. The
+//! rules match recorded AWS behaviour. [`attach`] handles writing a value, and [`move_current`] handles moving only
+//! AWSCURRENT.
 
 use types::{StagingLabel, VersionId};
 
-/// Each label with its holder, sorted by label.
+/// Each label with the version that has it, sorted by label.
 pub(crate) type Labels = Vec<(StagingLabel, VersionId)>;
 
-/// The version that carries `label`.
+/// Returns the version that has `label`.
 pub(crate) fn holder<'a>(labels: &'a Labels, label: &StagingLabel) -> Option<&'a VersionId> {
     let at = position(labels, label).ok()?;
     labels.get(at).map(|(_, version)| version)
 }
 
-/// Puts the labels of a write on version `to`; the `first` version with a value also gets AWSCURRENT.
+/// Attaches the labels of a write to the version `to`. The `first` version with a value also gets AWSCURRENT.
 ///
-/// A new AWSCURRENT takes AWSPENDING from any other version that has it: the pending version is given up. Other labels
-/// stay.
+/// A new AWSCURRENT version removes AWSPENDING from any other version, which abandons the pending version. Other labels
+/// are unaffected.
 pub(crate) fn attach(labels: &mut Labels, to: &VersionId, stages: &[StagingLabel], first: bool) {
     for label in stages.iter().filter(|label| **label != StagingLabel::Current) {
         place(labels, label.clone(), to);
@@ -32,7 +32,7 @@ pub(crate) fn attach(labels: &mut Labels, to: &VersionId, stages: &[StagingLabel
     move_current(labels, to);
 }
 
-/// Moves AWSCURRENT to a version; its former holder becomes AWSPREVIOUS, and no other version is.
+/// Moves AWSCURRENT to `to`, and AWSPREVIOUS to the version that was current.
 pub(crate) fn move_current(labels: &mut Labels, to: &VersionId) {
     let from = holder(labels, &StagingLabel::Current).cloned();
     if from.as_ref() == Some(to) {
@@ -45,19 +45,19 @@ pub(crate) fn move_current(labels: &mut Labels, to: &VersionId) {
     }
 }
 
-/// Puts one label on a version, wherever it was before.
+/// Moves `label` to the version `to`, or adds it there.
 pub(crate) fn place(labels: &mut Labels, label: StagingLabel, to: &VersionId) {
     match position(labels, &label) {
         Ok(at) => labels[at].1 = to.clone(),
         Err(at) => {
-            // Most secrets stay with one or two labels, and a vector that grows by itself would begin with four.
+            // Most secrets only ever have one or two labels, and a `Vec` would otherwise allocate four.
             labels.reserve_exact(1);
             labels.insert(at, (label, to.clone()));
         }
     }
 }
 
-/// Takes a label from whichever version has it.
+/// Removes `label` from whichever version has it.
 pub(crate) fn detach(labels: &mut Labels, label: &StagingLabel) {
     if let Ok(at) = position(labels, label) {
         labels.remove(at);
@@ -72,7 +72,7 @@ fn position(labels: &Labels, label: &StagingLabel) -> Result<usize, usize> {
 mod tests {
     use super::*;
 
-    /// A list of labels in the notation of the traces: `C P Pend`, others as they are.
+    /// Parses labels in the notation of the traces: `C`, `P` and `Pend` for the AWS labels, any other word literally.
     fn stages(text: &str) -> Vec<StagingLabel> {
         let label = |word: &str| match word {
             "C" => StagingLabel::Current,
@@ -146,7 +146,7 @@ mod tests {
     fn a_new_value_gives_up_what_was_pending() {
         Trace::default().put(1, "C").put(2, "Pend").put(3, "C").shows(&[(3, "C"), (1, "P")]);
         Trace::default().put(1, "C").put(2, "Pend mine").put(3, "C").shows(&[(3, "C"), (1, "P"), (2, "mine")]);
-        // One that is no new AWSCURRENT does not.
+        // A put that does not move AWSCURRENT leaves AWSPENDING alone.
         Trace::default().put(1, "C").put(2, "Pend").put(3, "mine").shows(&[(1, "C"), (2, "Pend"), (3, "mine")]);
     }
 
@@ -190,7 +190,7 @@ mod tests {
         Trace::default().put(1, "Pend").shows(&[(1, "C Pend")]);
         Trace::default().put(1, "mine").shows(&[(1, "C mine")]);
         Trace::default().put(1, "C").shows(&[(1, "C")]);
-        // AWSPREVIOUS goes to the version that was current, and there was none.
+        // AWSPREVIOUS moves to the version that was current, and there was none.
         Trace::default().put(1, "P").shows(&[(1, "C")]);
     }
 

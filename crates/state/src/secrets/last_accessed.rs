@@ -1,4 +1,4 @@
-//! LastAccessedDate: the UTC day of a secret's, and of a version's, last GetSecretValue.
+//! LastAccessedDate: the UTC day of the last GetSecretValue call for a secret and for each version.
 
 use types::Timestamp;
 
@@ -8,17 +8,17 @@ use crate::secrets::secret::{Secret, VersionEntry};
 use crate::state::State;
 
 impl State {
-    /// Sets the dates of last reads. Secrets and versions that are gone by now are passed over, and no date goes back.
+    /// Updates last-accessed dates. Deleted secrets and versions are skipped, and dates never decrease.
     ///
-    /// No date is later than log time either: the day comes from the node that answered the read, whose clock may be
-    /// ahead, and a date once written would stand until that day has come.
+    /// Dates are capped at log time. The day comes from the node that served the read, whose clock may be ahead, and a
+    /// future date would stick until that day arrives.
     pub(crate) fn touch(&mut self, command: &Touch) -> Applied {
         let day = command.day.min(self.time).start_of_day();
         for entry in &command.entries {
             self.touch_replica(entry, day);
             let touched = self.secrets.get(&entry.secret).and_then(|secret| touched(secret, entry, day));
             if let Some(touched) = touched {
-                // Not a change in the sense of LastChangedDate.
+                // This does not update LastChangedDate.
                 self.replace(touched);
             }
         }
@@ -26,7 +26,7 @@ impl State {
     }
 }
 
-/// The secret with its new dates; `None` if it has them.
+/// Returns the secret with updated dates, or `None` if nothing changes.
 fn touched(secret: &Secret, entry: &Access, day: Timestamp) -> Option<Secret> {
     let older = secret.versions.of_part(entry.part).filter(|version| version.last_accessed < Some(day));
     if secret.last_accessed >= Some(day) && older.is_none() {

@@ -1,6 +1,6 @@
-//! The past of a secret, for people: the authors of its versions, and its earlier rotations.
+//! Informational history of a secret: the authors of its versions, and its earlier rotations.
 //!
-//! Both came with level 2. They keep no level from falling, and end when it falls.
+//! Both were introduced in level 2. They do not block a downgrade, which drops them.
 
 use std::sync::Arc;
 
@@ -12,28 +12,27 @@ use crate::secrets::secret::{Secret, SecretUid, Version, VersionEntry};
 use crate::state::State;
 use crate::store::table::{Stored, Table};
 
-/// The rotations of a secret before its last one.
+/// A secret's rotations before the most recent one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PastRotations {
-    /// The secret.
     pub secret: SecretUid,
-    /// The rotations, the oldest one first.
+    /// Oldest first.
     pub jobs: Vec<RotationJob>,
 }
 
 impl State {
-    /// The rotations of a secret before its last one, the oldest one first.
+    /// Returns a secret's rotations before the most recent one, oldest first.
     pub fn past_rotations(&self, secret: SecretUid) -> &[RotationJob] {
         self.past_rotations.get(&secret).map_or(&[], |past| &past.jobs)
     }
 
-    /// The name of a principal as the author of a version in an account.
+    /// Returns the name to record for `principal` as the author of a version in `account`, or `None` at level 1.
     pub(crate) fn author(&self, principal: &Principal, account: AccountId) -> Option<Arc<str>> {
         (self.level() > Level::FIRST).then(|| match principal {
             Principal::System => "rotation".into(),
             _ if principal.account() != Some(account) => principal.arn().into(),
             Principal::Root(_) => "root".into(),
-            // A user may be called root too.
+            // Disambiguate users that are named like the built-in authors.
             Principal::User(user) if ["root", "rotation"].contains(&user.name.as_str()) => {
                 format!("user/{}", user.name).into()
             }
@@ -42,7 +41,7 @@ impl State {
         })
     }
 
-    /// Keeps the last rotation of a secret if `next` is another one.
+    /// Archives the secret's most recent rotation if `next` is a different one.
     pub(crate) fn keep_rotation_before(&mut self, next: &RotationJob) {
         let is_other =
             |last: &&Arc<RotationJob>| (last.began, &last.token, last.task) != (next.began, &next.token, next.task);
@@ -55,7 +54,7 @@ impl State {
         self.past_rotations.put(PastRotations { secret: next.secret, jobs });
     }
 
-    /// Ends authors and earlier rotations, for a level that has no place for them.
+    /// Drops version authors and past rotations, for a downgrade to a level that cannot store them.
     pub(crate) fn forget_the_past(&mut self) {
         self.past_rotations = Table::default();
         let has_author = |entry: &&VersionEntry| entry.version.author.is_some();

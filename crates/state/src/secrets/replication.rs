@@ -1,15 +1,16 @@
-//! Replicas of secrets in other regions of the cluster.
+//! Replication of secrets to other regions of the cluster.
 //!
-//! A replica has a record that names its primary and holds only what is its own: its number, its region, its key and
-//! the days of its reads. All else is the primary's. The secret that a request finds in the replica's region is made of
-//! the two records, in memory, in the command that changes either. It is not stored, so it cannot drift, and it is
-//! found like every other secret.
+//! A replica's record refers to its primary and stores only the replica's own data: UID, region, key and last-accessed
+//! dates. Everything else comes from the primary. The secret that requests see in the replica's region is materialized
+//! in memory from the two records whenever a command changes either. It is never stored, so it cannot drift, and it is
+//! looked up like any other secret.
 //!
-//! Its values are the primary's too, sealed under the primary's ARN. Each of their data keys has a wrap by the
-//! replica's own key (`keys/region_wraps.rs`), so a change of one region's key has its effect in that region alone.
+//! Values are shared with the primary and encrypted under the primary's ARN. Each data key is also wrapped by the
+//! replica's own key, so a change to one region's key affects only that region.
 //!
-//! A replica that is promoted gets a copy of the versions, each with the ARN that it is sealed under. It gets no
-//! version that only a key of the primary opens: disabling its own key must shut all that it has.
+//! A promoted replica gets a copy of the versions, each recording the ARN it is encrypted under. Versions that only the
+//! primary's key can decrypt are not copied: disabling the promoted secret's key must make all of its versions
+//! unreadable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,99 +32,92 @@ use crate::state::State;
 use crate::store::record::{RecordKey, RecordKind};
 use crate::store::table::{Check, Stored, Table, ensure};
 
-/// Status of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReplicaStatus {
-    /// The replica is there, and shows the same as the primary.
+    /// The replica exists and matches the primary.
     InSync,
-    /// The replica was not made: its region had a secret of that name.
+    /// The replica was not created because its region already had a secret with that name.
     NameTaken,
-    /// The replica was not made: the key that was named for it cannot be used.
+    /// The replica was not created because the requested key is unusable.
     NoKey,
 }
 
-/// A region that a secret is, or was to be, replicated to.
+/// A secret's replica in one region, or a failed attempt to create one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Replica {
-    /// The replica's number, of the same row as those of secrets.
+    /// Allocated from the same sequence as the UIDs of secrets.
     pub uid: SecretUid,
-    /// The secret that it is a replica of.
     pub primary: SecretUid,
-    /// Region of the replica; the primary is in another one.
+    /// Always differs from the primary's region.
     pub region: Region,
-    /// Absent for the default key.
+    /// `None` for the default key.
     pub kms_key_id: Option<KmsKeyId>,
-    /// Time when the replica was made.
     pub created: Timestamp,
-    /// Status of the replica.
     pub status: ReplicaStatus,
-    /// The UTC day of the last GetSecretValue in its region.
+    /// The UTC day of the last GetSecretValue call in this region.
     pub last_accessed: Option<Timestamp>,
-    /// The same by version, as far as they were read there. Sorted by part.
+    /// The last-accessed day of each version that was read in this region, sorted by part number.
     pub versions_accessed: Vec<(u64, Timestamp)>,
 }
 
-/// One region of a secret's replication, as the API shows it.
+/// The replication status of one region, as the API reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RegionStatus {
-    /// The region.
     pub region: Region,
-    /// Absent for the default key.
+    /// `None` for the default key.
     pub kms_key_id: Option<KmsKeyId>,
-    /// Status of the replica.
     pub status: ReplicaStatus,
-    /// The UTC day of the last GetSecretValue there.
+    /// The UTC day of the last GetSecretValue call in this region.
     pub last_accessed: Option<Timestamp>,
 }
 
-/// A region that a secret is to be replicated to.
+/// A target region for replication.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ReplicaRegion {
-    /// The region.
     pub region: Region,
-    /// Absent for the default key.
+    /// `None` for the default key.
     pub kms_key_id: Option<KmsKeyId>,
-    /// The alias that the request has named the key by; gone or of another key by now means Conflict.
+    /// The alias that the request used for the key. The command conflicts if the alias has since been deleted or
+    /// retargeted.
     pub key_alias: Option<AliasName>,
-    /// The versions of a secret that is there already, for a new replica or for one that gets another key. Those of a
-    /// new secret bring their wraps along.
+    /// Wrapped data keys for the versions of an existing secret, when a replica is added or its key changes. The
+    /// versions of a new secret carry their own wraps.
     pub wraps: Option<VersionWraps>,
-    /// True if the key that was named cannot be used, so that there can be no replica.
+    /// Whether the requested key is unusable, in which case the replica cannot be created.
     pub lacks_key: bool,
 }
 
-/// Regions that a secret is to be replicated to.
+/// Target regions for replication.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct AddReplicas {
-    /// Each region once, and none that is the secret's own.
+    /// Contains no duplicates and never the secret's own region.
     pub regions: Vec<ReplicaRegion>,
-    /// Present if secrets of that name in these regions are to give way: the ones that the caller may delete. Another
-    /// secret there by now means Conflict.
+    /// If set, secrets with the same name in these regions are overwritten. Lists the ones that the caller may delete;
+    /// the command conflicts if it finds any other.
     pub force: Option<Vec<SecretArn>>,
 }
 
-/// More replicas of a secret.
+/// Adds replicas to a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ReplicateSecretToRegions {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
     pub target: SecretArn,
-    /// The new regions.
     pub add: AddReplicas,
 }
 
-/// The end of replicas of a secret.
+/// Deletes replicas of a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RemoveRegionsFromReplication {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
     pub target: SecretArn,
-    /// Regions to leave. Regions without a replica are passed over.
+    /// Regions without a replica are ignored.
     pub regions: Vec<Region>,
 }
 
-/// The end of a replica's dependence: it becomes a secret like every other.
+/// Promotes a replica to a standalone secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StopReplicationToReplica {
-    /// The replica, resolved by the proposer; gone by now means Conflict.
+    /// The replica, resolved by the proposer. The command conflicts if it no longer exists.
     pub target: SecretArn,
 }
 
@@ -131,11 +125,11 @@ pub struct StopReplicationToReplica {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Replicas {
     pub(crate) by_uid: Table<Replica>,
-    /// Primaries with their replicas.
+    /// (primary, replica) pairs.
     pub(crate) links: OrdSet<(SecretUid, SecretUid)>,
-    /// Replicas that have no wrap of some version: made of replicas and primaries, and kept nowhere else.
+    /// Replicas that lack a wrap for at least one version. Derived, not persisted.
     pub(crate) unwrapped: OrdSet<SecretUid>,
-    /// Replicas as requests find them in their regions: made of a replica and its primary, and kept nowhere else.
+    /// Replicas materialized as the secrets that requests see in their regions. Derived, not persisted.
     pub(crate) shown: OrdMap<SecretUid, Arc<Secret>>,
 }
 
@@ -149,53 +143,51 @@ debug_as_name!(
 );
 
 impl State {
-    /// The replicas of a secret that are there, as they are found in their regions.
+    /// Returns the secret's in-sync replicas, as requests see them in their regions.
     pub fn replicas_shown(&self, primary: &Secret) -> impl Iterator<Item = &Arc<Secret>> {
         self.replicas_of(primary.uid).filter_map(|replica| self.replicas.shown.get(&replica.uid))
     }
 
-    /// Returns whether the secret is a replica, which takes only reads.
+    /// Returns whether the secret is a replica. Replicas are read-only.
     pub fn is_replica(&self, secret: &Secret) -> bool {
         self.replicas.by_uid.contains_key(&secret.uid)
     }
 
-    /// The primary of a replica; of every other secret itself.
+    /// Returns a replica's primary, or the secret itself if it is not a replica.
     pub fn primary(&self, secret: &Secret) -> Option<&Arc<Secret>> {
         self.secrets.get(&self.primary_of(secret.uid))
     }
 
-    /// The region of the primary, of a secret that is replicated or is a replica.
+    /// Returns the primary's region if the secret is replicated or is a replica.
     pub fn primary_region(&self, secret: &Secret) -> Option<&Region> {
         let primary = self.primary_of(secret.uid);
         let is_replicated = self.replicas_of(primary).next().is_some();
         self.secrets.get(&primary).filter(|_| is_replicated).map(|primary| &primary.namespace.region)
     }
 
-    /// The regions that a secret is replicated to, in the order in which they came. A replica shows all of its primary.
+    /// Returns the status of each replica region, in the order added. For a replica, returns all regions of its
+    /// primary.
     pub fn replication(&self, secret: &Secret) -> Vec<RegionStatus> {
         self.regions_of(self.primary_of(secret.uid))
     }
 
-    /// The ARN that a version's value is sealed under.
+    /// Returns the ARN that a version's value is encrypted under.
     pub fn sealed_under<'a>(&'a self, secret: &'a Secret, version: &'a Version) -> &'a SecretArn {
         let of_primary = || self.secrets.get(&self.primary_of(secret.uid)).map(|primary| &primary.arn);
         version.sealed_under.as_ref().or_else(of_primary).unwrap_or(&secret.arn)
     }
 
-    /// The number of the primary of a replica, and of every other secret its own.
+    /// Returns the UID of a replica's primary, or `uid` itself if it is not a replica.
     pub(crate) fn primary_of(&self, uid: SecretUid) -> SecretUid {
         self.replicas.by_uid.get(&uid).map_or(uid, |replica| replica.primary)
     }
 
-    /// Refuses requests that only a primary takes.
-    ///
-    /// # Errors
-    /// InvalidParameter.
+    /// Fails with InvalidParameter if the secret is a replica.
     pub(crate) fn must_be_no_replica(&self, secret: &Secret) -> Result<(), Refusal> {
         if self.is_replica(secret) { Err(not_on_a_replica().into()) } else { Ok(()) }
     }
 
-    /// Returns whether a secret has replicas, of any status. Such a secret cannot be deleted.
+    /// Returns whether the secret has replicas, in any status. Such a secret cannot be deleted.
     pub(crate) fn is_replicated(&self, secret: &Secret) -> bool {
         self.replicas_of(secret.uid).next().is_some()
     }
@@ -206,11 +198,11 @@ impl State {
         regions.iter().filter_map(|to| to.wraps.as_ref()).try_for_each(|wraps| secret.must_have_exactly(wraps))?;
         self.must_take_replicas(&secret.namespace, &secret.name, Some(secret.uid), &command.add)?;
         if !regions.iter().all(|to| self.may_leave_its_key(&secret, to)) {
-            // The proposer tells what is wrong with the key.
+            // On retry, the proposer reports what is wrong with the key.
             return Err(Refusal::Conflict);
         }
         if let Some(changed) = self.add_replicas(&secret, &command.add) {
-            // A watcher in another region is told of the values there, which are new to it.
+            // The values are new to watchers in the other region, so notify them.
             let mut next = Secret { value_changed_at: self.change_index(), ..secret.as_ref().clone() };
             for to in regions.iter().filter(|to| changed.contains(&to.region)) {
                 let is_there = |key: &KeyId| self.encryption_key(key).is_some();
@@ -236,8 +228,8 @@ impl State {
         Ok(self.replicated(&secret, None))
     }
 
-    /// Makes a replica a secret like every other, with the wraps of its region. A version without a label that has none
-    /// is left behind.
+    /// Promotes a replica to a standalone secret, keeping its region's wraps. Unlabelled versions without such a wrap
+    /// are dropped.
     pub(crate) fn stop_replication(&mut self, index: u64, command: &StopReplicationToReplica) -> Outcome {
         let found = self.unscheduled_secret(&command.target)?.clone();
         let applied =
@@ -249,7 +241,7 @@ impl State {
         let borrowed: Vec<_> = self.borrowed_versions(&found).map(|entry| entry.version.part).collect();
         let is_own = |entry: &&VersionEntry| !borrowed.contains(&entry.version.part);
         if found.versions.iter().any(|entry| !is_own(&entry) && found.is_labelled(&entry.version.id)) {
-            // The proposer makes the wrap, or tells why there is none.
+            // On retry, the proposer creates the wrap or reports why it cannot.
             return Err(Refusal::Conflict);
         }
         let versions = found.versions.iter().filter(is_own).map(|entry| self.own_copy(&found, entry)).collect();
@@ -273,7 +265,7 @@ impl State {
         Ok(applied)
     }
 
-    /// Replicates a secret that has just been made. Wraps for a region where it has no place are dropped.
+    /// Replicates a newly created secret. Drops the wraps for regions where replication failed.
     pub(crate) fn replicate_new(&mut self, secret: &Secret, add: &AddReplicas) {
         let in_sync = self.add_replicas(secret, add).unwrap_or_default();
         let mut next = secret.clone();
@@ -282,7 +274,7 @@ impl State {
         }
     }
 
-    /// The answer of CreateSecret, with the regions if there are any.
+    /// Returns the result of CreateSecret, including the replica regions if there are any.
     pub(crate) fn created(&self, secret: &Secret, applied: Applied) -> Applied {
         match applied {
             Applied::Written { version, .. } if self.is_replicated(secret) => self.replicated(secret, version),
@@ -290,7 +282,7 @@ impl State {
         }
     }
 
-    /// Notes a read of a replica. No date goes back.
+    /// Records a read of a replica. Last-accessed dates never decrease.
     pub(crate) fn touch_replica(&mut self, access: &Access, day: Timestamp) {
         let Some(replica) = self.replicas.by_uid.get(&access.secret) else { return };
         let Some(primary) = self.secrets.get(&replica.primary) else { return };
@@ -300,7 +292,7 @@ impl State {
         self.replicas.by_uid.put(touched);
     }
 
-    /// Has the replicas of a secret show what it is now.
+    /// Rematerializes a secret's replicas after the primary has changed.
     pub(crate) fn refresh_replicas(&mut self, primary: &Secret) {
         let in_sync = |replica: &&Arc<Replica>| replica.status == ReplicaStatus::InSync;
         let replicas: Vec<_> = self.replicas_of(primary.uid).filter(in_sync).cloned().collect();
@@ -310,10 +302,10 @@ impl State {
         }
     }
 
-    /// Lets the replicas be found, in a state whose secrets are all there.
+    /// Builds the replica indexes. All secrets must already be loaded.
     ///
     /// # Errors
-    /// A replica without a primary, or one whose name or ARN another secret has.
+    /// Fails if a replica has no primary, or shares its name or ARN with another secret.
     pub(crate) fn enter_replicas(&mut self) -> Result<(), BrokenInvariant> {
         for replica in self.replicas.by_uid.clone().values() {
             let key = || RecordKey::numbered(RecordKind::Replica, replica.uid.0);
@@ -333,7 +325,7 @@ impl State {
         Ok(())
     }
 
-    /// The indexes of replicas hold nothing else.
+    /// Checks that the replica indexes have no stale entries.
     pub(crate) fn invariant_replicas_are_found(&self) -> Result<(), BrokenInvariant> {
         let mut found = self.replicas.shown.keys().chain(&self.replicas.unwrapped);
         let holds = self.replicas.links.len() == self.replicas.by_uid.len()
@@ -341,7 +333,7 @@ impl State {
         require(holds, || RecordKey::single(RecordKind::Replica), "is outnumbered by entries of an index")
     }
 
-    /// A version has wraps for regions that have a replica, and for no others.
+    /// Checks that versions have wraps only for regions with an in-sync replica.
     pub(crate) fn invariant_wraps_are_for_replicas(&self, secret: &Secret) -> Result<(), BrokenInvariant> {
         let values = secret.versions.iter().filter_map(|entry| entry.version.value.as_ref());
         let is_used = |region: &Region| {
@@ -356,7 +348,7 @@ impl State {
         )
     }
 
-    /// All of a secret's replicas, in the order of their numbers.
+    /// Returns all of a secret's replicas in UID order.
     pub(crate) fn replicas_of(&self, primary: SecretUid) -> impl Iterator<Item = &Arc<Replica>> {
         let all = (primary, SecretUid(0))..=(primary, SecretUid(u64::MAX));
         self.replicas.links.range(all).filter_map(|(_, uid)| self.replicas.by_uid.get(uid))
@@ -371,11 +363,11 @@ impl State {
         Applied::Replicated { arn: secret.arn.clone(), name: secret.name.clone(), version, regions }
     }
 
-    /// Refuses replicas that are more than a secret may have, or one secret more than may be in a region. Those that
-    /// are there already do not count, nor does a secret that they take the place of.
+    /// Checks the quotas for replicas per secret and secrets per region. Existing replicas, and replicas that overwrite
+    /// a secret, do not count as additions.
     ///
     /// # Errors
-    /// InvalidParameter, which AWS's model has of both operations that replicate.
+    /// InvalidParameter, which AWS's model lists for both operations that create replicas.
     pub(crate) fn must_take_replicas(
         &self,
         home: &Namespace,
@@ -402,8 +394,8 @@ impl State {
         Ok(())
     }
 
-    /// Returns whether a replica may get the key that was named for it. A replica stays under a disabled key, since
-    /// another key would make its values readable again.
+    /// Returns whether a replica may switch to the requested key. A replica cannot switch away from a disabled key,
+    /// because that would make its values readable again.
     fn may_leave_its_key(&self, secret: &Secret, to: &ReplicaRegion) -> bool {
         let mut there = self.replicas_shown(secret).filter(|replica| replica.namespace.region == to.region);
         let has_values = secret.versions.iter().any(|entry| entry.version.value.is_some());
@@ -412,13 +404,13 @@ impl State {
                 let id = replica.kms_key_id.as_ref().and_then(|key| key.arn.rsplit_once('/')?.1.parse().ok());
                 to.lacks_key
                     || replica.kms_key_id == to.kms_key_id
-                    // One that is gone opens nothing any more.
+                    // A destroyed key can no longer decrypt anything.
                     || id.is_none_or(|id| self.encryption_key(&id).is_none_or(|key| key.is_enabled()))
             })
     }
 
-    /// Adds the replicas that are missing, and gives others the keys that were named for them. `None` if that changed
-    /// nothing; otherwise the regions whose wraps come with it.
+    /// Creates missing replicas and updates the keys of existing ones. Returns the regions whose wraps the command
+    /// supplies, or `None` if nothing changed.
     fn add_replicas(&mut self, secret: &Secret, add: &AddReplicas) -> Option<Vec<Region>> {
         let mut changed: Option<Vec<Region>> = None;
         for wanted in &add.regions {
@@ -442,7 +434,7 @@ impl State {
             if known.as_ref().is_some_and(|known| (known.status, &known.kms_key_id) == (status, &wanted.kms_key_id)) {
                 continue;
             }
-            // A new number, so that numbers stay in the order of creation.
+            // Allocate a new UID so that UIDs stay in creation order.
             known.iter().for_each(|replica| self.drop_replica(replica));
             let replica = Replica {
                 uid: SecretUid(self.draw_uid()),
@@ -466,8 +458,8 @@ impl State {
         changed
     }
 
-    /// Returns whether the name of a secret is free in a region. With `force`, a secret that has the name is deleted,
-    /// unless it is a replica or has replicas: that would change a secret in a region that the request did not name.
+    /// Returns whether the secret's name is available in `region`. With `force`, deletes a secret that has the name,
+    /// unless it is a replica or has replicas: that would affect a region that the request did not name.
     fn has_room(&mut self, secret: &Secret, region: &Region, force: bool) -> bool {
         let namespace = Namespace { account: secret.namespace.account, region: region.clone() };
         let Some(other) = self.secret_named(&namespace, &secret.name).cloned() else { return true };
@@ -482,8 +474,8 @@ impl State {
         !self.is_replica(secret) && !self.is_replicated(secret)
     }
 
-    /// Returns whether the secrets that have to give way for a command's replicas are the ones that it names, and the
-    /// caller's access to them has not changed since that index.
+    /// Returns whether the command lists every secret that its replicas would overwrite, and the caller's access to
+    /// those secrets is unchanged since `decided_at`.
     pub(crate) fn replaced_unchanged_since(&self, command: &Command, principal: &Principal, decided_at: u64) -> bool {
         let (home, name, add) = match command {
             Command::CreateSecret(command) => (&command.namespace, &command.name, &command.add_replicas),
@@ -505,19 +497,19 @@ impl State {
         })
     }
 
-    /// Lets a replica be found.
+    /// Adds a materialized replica to the lookup indexes.
     fn show(&mut self, shown: Secret) {
         self.enter(&shown);
         self.replicas.shown.insert(shown.uid, Arc::new(shown));
     }
 
-    /// Drops all replicas of a secret that is about to go itself.
+    /// Deletes all replicas of a secret that is about to be deleted.
     pub(crate) fn drop_replicas_of(&mut self, primary: SecretUid) {
         let replicas: Vec<_> = self.replicas_of(primary).cloned().collect();
         replicas.iter().for_each(|replica| self.end_replica(replica));
     }
 
-    /// Drops a replica whose secret is gone from its region with it.
+    /// Deletes a replica and records the deletion for watches in its region.
     fn end_replica(&mut self, replica: &Replica) {
         let shown = self.replicas.shown.get(&replica.uid).cloned();
         self.drop_replica(replica);
@@ -533,8 +525,8 @@ impl State {
         }
     }
 
-    /// A replica's version for a secret that stands alone: it remembers what its value is sealed under, and takes the
-    /// wrap of its region along.
+    /// Copies a replica's version for promotion. The copy records the ARN that its value is encrypted under and uses
+    /// the wrap of the replica's region.
     fn own_copy(&self, replica: &Secret, entry: &VersionEntry) -> VersionEntry {
         let version = entry.version.as_ref();
         let sealed_under = version.value.as_ref().map(|_| self.sealed_under(replica, version).clone());
@@ -544,7 +536,7 @@ impl State {
 }
 
 impl Replica {
-    /// The secret that is found in the replica's region.
+    /// Builds the secret that requests see in the replica's region.
     fn shown(&self, primary: &Secret) -> Secret {
         let namespace = Namespace { account: primary.namespace.account, region: self.region.clone() };
         Secret {
@@ -552,7 +544,7 @@ impl Replica {
             arn: SecretArn::new(&namespace, &primary.name, primary.arn.suffix()),
             namespace,
             kms_key_id: self.kms_key_id.clone(),
-            // Its primary is rotated.
+            // Only the primary is rotated.
             rotation: None,
             created: self.created,
             last_accessed: self.last_accessed,
@@ -561,7 +553,7 @@ impl Replica {
         }
     }
 
-    /// A version of the primary with the date of this region.
+    /// Returns a version of the primary with this region's last-accessed date.
     fn dated(&self, entry: &VersionEntry) -> VersionEntry {
         VersionEntry { last_accessed: self.version_accessed(entry.version.part), ..entry.clone() }
     }
@@ -571,7 +563,7 @@ impl Replica {
         self.versions_accessed.get(at).map(|(_, day)| *day)
     }
 
-    /// The replica with the dates of a read; `None` if it has them.
+    /// Returns the replica with updated last-accessed dates, or `None` if nothing changes.
     fn touched(&self, versions: &Versions, part: u64, day: Timestamp) -> Option<Self> {
         let is_older = versions.of_part(part).is_some() && self.version_accessed(part) < Some(day);
         if self.status != ReplicaStatus::InSync || self.last_accessed >= Some(day) && !is_older {
@@ -580,7 +572,7 @@ impl Replica {
         let mut next = self.clone();
         next.last_accessed = next.last_accessed.max(Some(day));
         if is_older {
-            // Versions that are gone go here too, so there are never more dates than versions.
+            // Drop the dates of deleted versions, so that there are never more dates than versions.
             next.versions_accessed.retain(|(known, _)| *known != part && versions.of_part(*known).is_some());
             let place = next.versions_accessed.partition_point(|(known, _)| *known < part);
             next.versions_accessed.insert(place, (part, day));

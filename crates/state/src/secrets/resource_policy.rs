@@ -1,11 +1,11 @@
-//! Policies of secrets.
+//! Resource policies of secrets.
 //!
-//! A policy is a record of its own, so that up to 20 KiB are not written again with each move of a label. It counts as
-//! access and not as data: a stale read waits for its change, and `apply` answers Conflict to a write that was decided
-//! before it. After its deletion the record stays without a text for as long as the secret lives, so that earlier
-//! decisions are still noticed.
+//! A policy is a separate record, so that moving a label does not rewrite up to 20 KiB. It counts as access control
+//! rather than data: a stale read waits for a policy change, and `apply` returns Conflict for a write that was
+//! authorized before the change. A deleted policy leaves a tombstone for the lifetime of the secret, so that earlier
+//! decisions are still detected.
 //!
-//! The policy of a secret does not limit the root of the account, so no policy can lock root out.
+//! A secret's policy does not restrict the account root, so no policy can lock root out.
 
 use std::sync::Arc;
 
@@ -19,47 +19,46 @@ use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::State;
 use crate::store::table::{Check, Stored, ensure};
 
-/// The policy of a secret, or a note that it had one.
+/// A secret's resource policy, or its tombstone.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ResourcePolicy {
-    /// The secret.
     pub secret: SecretUid,
-    /// Absent after it was deleted.
+    /// `None` once the policy is deleted.
     pub document: Option<Document>,
     /// Log index of the last change.
     pub changed_at: u64,
 }
 
-/// A policy for a secret, in the place of the one that it has.
+/// Sets or replaces a secret's resource policy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PutResourcePolicy {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
     pub target: SecretArn,
-    /// Text of the policy, which is not empty. The proposer has parsed it.
+    /// The policy text. It is not empty, and the proposer has parsed it.
     pub policy: Arc<str>,
 }
 
-/// The end of a secret's policy.
+/// Deletes a secret's resource policy.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DeleteResourcePolicy {
-    /// The secret, resolved by the proposer; gone by now means Conflict.
+    /// The secret, resolved by the proposer. The command conflicts if it no longer exists.
     pub target: SecretArn,
 }
 
 debug_as_name!(ResourcePolicy, PutResourcePolicy, DeleteResourcePolicy);
 
 impl State {
-    /// The text of a secret's policy.
+    /// Returns the text of a secret's policy.
     pub fn resource_policy(&self, secret: &Secret) -> Option<&Arc<str>> {
         self.document_of(secret).map(Document::text)
     }
 
-    /// The same as it is shown, with the ids of principals that are gone.
+    /// Returns the policy text for display, with deleted principals shown by their unique IDs.
     pub fn shown_resource_policy(&self, secret: &Secret) -> Option<Arc<str>> {
         self.document_of(secret).map(|document| self.shown(secret.namespace.account, document))
     }
 
-    /// The parsed policy of a secret. On a replica, Deny statements that name the primary apply too.
+    /// Returns a secret's parsed policy. For a replica, Deny statements that name the primary also apply.
     pub fn resource_policy_of(&self, secret: &Secret) -> Option<Arc<Policy>> {
         let policy = self.document_of(secret)?.parsed();
         let primary = self.is_replica(secret).then(|| self.primary(secret)).flatten();
@@ -72,16 +71,16 @@ impl State {
         self.policies.get(&self.primary_of(secret.uid))?.document.as_ref()
     }
 
-    /// Returns whether the policy of a command's secret, and the facts that policies have looked at, are the same as at
-    /// that index.
+    /// Returns whether the target secret's policy, and the attributes that policies depend on, are unchanged since
+    /// `decided_at`.
     pub(crate) fn secret_unchanged_since(&self, command: &Command, principal: &Principal, decided_at: u64) -> bool {
-        // A secret that is gone is refused for that.
+        // A command on a deleted secret is rejected separately.
         let secret = command.target().and_then(|target| self.secret_by_arn(target));
         secret.is_none_or(|secret| self.access_unchanged_since(secret, principal, decided_at))
     }
 
-    /// Returns whether the policy of a secret, and the facts that policies have looked at, are the same as at that
-    /// index.
+    /// Returns whether the secret's policy, and the attributes that policies depend on, are unchanged since
+    /// `decided_at`.
     pub fn access_unchanged_since(&self, secret: &Arc<Secret>, principal: &Principal, decided_at: u64) -> bool {
         let primary = self.primary_of(secret.uid);
         let policy = self.policies.get(&primary);
@@ -112,18 +111,18 @@ impl State {
         Ok(applied)
     }
 
-    /// Gives a replica that becomes a secret of its own the policy of its primary.
+    /// Copies the primary's policy to a promoted replica.
     ///
-    /// The record is made even without a text: the ARN may have been another secret's before, and what was decided on
-    /// that one must not hold for this one.
+    /// The record is created even if there is no policy: the ARN may have belonged to another secret before, and
+    /// decisions about that secret must not apply to this one.
     pub(crate) fn copy_policy(&mut self, index: u64, primary: &Secret, promoted: SecretUid) {
         let document = self.document_of(primary).cloned();
         self.policies.put(ResourcePolicy { secret: promoted, document, changed_at: index });
     }
 
-    /// Forgets the policy of a secret that is gone.
+    /// Removes the policy record of a deleted secret.
     pub(crate) fn drop_policy(&mut self, uid: SecretUid) {
-        // A removal of a missing key would make another map, and so count as a change of access.
+        // Removing a missing key would copy the map, which would count as an access change.
         if self.policies.contains_key(&uid) {
             self.policies.remove(&uid);
         }

@@ -1,7 +1,7 @@
-//! A secret: metadata, sealed versions, and the labels that name them.
+//! Secrets: metadata, encrypted versions and staging labels.
 //!
-//! A secret remembers the name by which a request gave its key ([`KmsKeyId`]), because AWS shows that name and
-//! Terraform compares it. Only the ARN counts: an alias that gets another key takes no secret along.
+//! A secret stores the identifier that the request used for its key ([`KmsKeyId`]), because AWS echoes it and Terraform
+//! compares it. Only the ARN determines the key: retargeting an alias does not move secrets to the new key.
 
 use std::sync::Arc;
 
@@ -12,21 +12,21 @@ use crate::rotation::config::Rotation;
 use crate::secrets::labels;
 use crate::secrets::versions::Versions;
 
-/// A secret's number inside the cluster, in the order of creation. It names records on disk, where names may not stand.
+/// A secret's internal ID, allocated in creation order. It identifies records on disk, where names must not appear.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SecretUid(pub u64);
 
-/// The key of a secret, and the name by which a request gave it. Answers show that name.
+/// A secret's key, along with the identifier that the request used for it. Responses echo that identifier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KmsKeyId {
-    /// The ARN; empty if the key does not exist.
+    /// Empty if the key does not exist.
     pub arn: Arc<str>,
-    /// The name in the request, if it was not the ARN.
+    /// The identifier in the request, if it was not the ARN.
     pub given: Option<Arc<str>>,
 }
 
 impl KmsKeyId {
-    /// As it was given.
+    /// Returns the identifier as the request gave it.
     pub fn shown(&self) -> &str {
         self.given.as_ref().unwrap_or(&self.arn)
     }
@@ -38,102 +38,97 @@ impl From<&str> for KmsKeyId {
     }
 }
 
-/// The deletion that a secret is scheduled for.
+/// A scheduled deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deletion {
-    /// Time when the deletion was asked for.
+    /// When the deletion was requested.
     pub asked: Timestamp,
-    /// The end of the window.
+    /// The end of the recovery window.
     pub due: Timestamp,
 }
 
-/// One secret with all its versions.
+/// A secret with all its versions.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret {
-    /// The secret's number.
     pub uid: SecretUid,
-    /// Account and region.
     pub namespace: Namespace,
     /// Unique in the namespace.
     pub name: SecretName,
-    /// Unique for ever: a secret made again under the same name has another suffix.
+    /// Never reused: a secret recreated under the same name gets a different suffix.
     pub arn: SecretArn,
-    /// The token of the CreateSecret that made it.
+    /// The token of the CreateSecret request that created the secret.
     pub create_token: VersionId,
-    /// The description; never empty.
+    /// Never an empty string.
     pub description: Option<Arc<str>>,
-    /// Absent for the default key.
+    /// `None` for the default key.
     pub kms_key_id: Option<KmsKeyId>,
-    /// `None` if never tagged, empty after all tags were removed: DescribeSecret shows the difference.
+    /// `None` if never tagged, and empty if all tags were removed. DescribeSecret distinguishes the two.
     pub tags: Option<Vec<Tag>>,
-    /// Time of creation.
     pub created: Timestamp,
-    /// Strictly later with each change of this secret.
+    /// Strictly increases with each change to this secret.
     pub last_changed: Timestamp,
-    /// The UTC day of the last GetSecretValue.
+    /// The UTC day of the last GetSecretValue call.
     pub last_accessed: Option<Timestamp>,
-    /// While one is set.
+    /// Set while the secret is scheduled for deletion.
     pub deletion: Option<Deletion>,
-    /// The rotation, once it was ever configured.
+    /// `None` if rotation has never been configured.
     pub rotation: Option<Arc<Rotation>>,
-    /// In the order of creation.
+    /// In creation order.
     pub versions: Versions,
-    /// The holder of each label: one version a label, by construction. Sorted by label.
+    /// Maps each label to its one version. Sorted by label.
     pub labels: Vec<(StagingLabel, VersionId)>,
     /// The part number of the next version's record.
     pub next_part: u64,
-    /// The log index at which its key was last changed, 0 if it never was: what was decided before, with a value under
-    /// another key, is not taken.
+    /// Log index of the last key change, or 0 if there was none. Commands that were decided earlier, with a value under
+    /// a different key, are rejected.
     pub key_changed_at: u64,
-    /// The same of its tags and of the function that rotates it, at which policies may look.
+    /// Log index of the last change to the tags or the rotation function, which policy conditions may depend on.
     pub facts_changed_at: u64,
-    /// Log index of the last change of any kind, reads excepted; 0 for one before the history of changes.
+    /// Log index of the last change of any kind, excluding reads. 0 if it predates the change history.
     pub changed_at: u64,
-    /// The same of its values, its labels and its deletion window.
+    /// Like `changed_at`, but only for changes to values, labels and the deletion schedule.
     pub value_changed_at: u64,
 }
 
 impl Secret {
-    /// The version that carries `label`.
+    /// Returns the version that has `label`.
     pub fn holder(&self, label: &StagingLabel) -> Option<&VersionId> {
         labels::holder(&self.labels, label)
     }
 
-    /// The version of that id.
     pub fn version(&self, id: &VersionId) -> Option<&VersionEntry> {
         self.versions.of_id(id)
     }
 
-    /// The account and region of the fingerprint of a value with that token. For a version that came here as a
-    /// replica's, it is the region that the version was made in, so that a repeated request is recognised.
+    /// Returns the namespace to use in the fingerprint of a value with this token. For a version inherited as a
+    /// replica, this is the namespace where the version was created, so that a retried request is recognized.
     pub fn namespace_of_token(&self, token: &VersionId) -> Namespace {
         let version = self.version(token).map(|entry| &entry.version);
         let made_in = version.and_then(|version| version.sealed_under.as_ref()?.namespace());
         made_in.unwrap_or_else(|| self.namespace.clone())
     }
 
-    /// The labels of a version: AWSCURRENT, AWSPENDING, AWSPREVIOUS, then others by text.
+    /// Returns a version's labels: AWSCURRENT, AWSPENDING and AWSPREVIOUS first, then the rest sorted by name.
     pub fn stages_of(&self, id: &VersionId) -> Vec<StagingLabel> {
         self.labels.iter().filter(|(_, holder)| holder == id).map(|(label, _)| label.clone()).collect()
     }
 
-    /// Returns whether a version has a label; one without is deprecated.
+    /// Returns whether a version has a label. Unlabelled versions are deprecated.
     pub fn is_labelled(&self, id: &VersionId) -> bool {
         self.labels.iter().any(|(_, holder)| holder == id)
     }
 
-    /// Returns whether a deletion window is set.
     pub const fn is_scheduled_for_deletion(&self) -> bool {
         self.deletion.is_some()
     }
 
-    /// Returns whether a version with a label has a value; if none does, the next value is the secret's first.
+    /// Returns whether any labelled version has a value. If none does, the next value is the secret's first.
     pub(crate) fn has_labelled_value(&self) -> bool {
         let has_value = |id| self.version(id).is_some_and(|entry| entry.version.value.is_some());
         self.labels.iter().any(|(_, holder)| has_value(holder))
     }
 
-    /// The part number of a new version.
+    /// Allocates the part number for a new version.
     pub(crate) const fn draw_part(&mut self) -> u64 {
         let part = self.next_part;
         self.next_part += 1;
@@ -141,26 +136,25 @@ impl Secret {
     }
 }
 
-/// A version in its secret: the immutable part shared, the rest beside it.
+/// A secret's entry for one version: the shared immutable data plus mutable metadata.
 #[derive(Clone, PartialEq, Eq)]
 pub struct VersionEntry {
-    /// The parts that never change after the version has its value.
+    /// Immutable once the version has a value.
     pub version: Arc<Version>,
-    /// The UTC day of the last GetSecretValue of this version.
+    /// The UTC day of the last GetSecretValue call for this version.
     pub last_accessed: Option<Timestamp>,
-    /// The end of the version's id. Ids are drawn at random, so this tells nearly every two apart without a look at the
-    /// versions, each of which lies elsewhere.
+    /// The last 8 bytes of the version ID. IDs are random, so lookups can rule out almost every entry without
+    /// dereferencing `version`.
     pub(crate) mark: [u8; 8],
 }
 
 impl VersionEntry {
-    /// A version that was last read on that day.
     pub fn new(version: Arc<Version>, last_accessed: Option<Timestamp>) -> Self {
         let mark = Self::mark_of(&version.id);
         Self { version, last_accessed, mark }
     }
 
-    /// A version that was not read yet.
+    /// Creates a version that has never been read.
     pub(crate) fn unread(
         part: u64,
         id: VersionId,
@@ -176,41 +170,40 @@ impl VersionEntry {
     }
 }
 
-/// A version's immutable part.
+/// The immutable data of a secret version.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Version {
-    /// The part number of its record, unique in the secret.
+    /// The part number of the version's record, unique within the secret.
     pub part: u64,
-    /// The ClientRequestToken that made it.
+    /// The ClientRequestToken of the request that created the version.
     pub id: VersionId,
-    /// Time of creation.
     pub created: Timestamp,
-    /// Absent in the placeholder that a rotation begins with.
+    /// `None` for the placeholder that starts a rotation.
     pub value: Option<SealedValue>,
-    /// The ARN that the value is sealed under, where that is another than the secret's: the secret was a replica when
-    /// it got the version.
+    /// The ARN that the value is encrypted under, if it is not the secret's own. Set for versions that the secret
+    /// received as a replica.
     pub sealed_under: Option<SecretArn>,
-    /// Name of the principal that gave it its value; absent for versions from before level 2.
+    /// The name of the principal that wrote the value. `None` for versions written before level 2.
     pub author: Option<Arc<str>>,
 }
 
-/// A value as it is stored and replicated: encrypted before it was proposed.
+/// A secret value as stored and replicated. It is encrypted before it is proposed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SealedValue {
     /// SecretString or SecretBinary.
     pub kind: ValueKind,
     /// The key that wraps the data key.
     pub key: KeyId,
-    /// The number of the key's material, from 1.
+    /// The version of the key material, starting at 1.
     pub material: u32,
-    /// The data key, wrapped; its context is {SecretARN, SecretVersionId}.
+    /// The wrapped data key. Its encryption context is {SecretARN, SecretVersionId}.
     pub wrapped_key: Arc<[u8]>,
-    /// The same data key for the regions of replicas.
+    /// The same data key, wrapped for each replica region.
     pub replica_wraps: RegionWraps,
-    /// The value under the data key.
+    /// The value, encrypted with the data key.
     pub ciphertext: Arc<[u8]>,
-    /// HMAC of (account, region, name, token, kind, value). Equal requests have equal ones, although their ciphertexts
-    /// differ.
+    /// HMAC of (account, region, name, token, kind, value). Identical requests have the same fingerprint even though
+    /// their ciphertexts differ.
     pub fingerprint: [u8; 32],
 }
 

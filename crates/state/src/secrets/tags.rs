@@ -1,4 +1,4 @@
-//! The tags of a secret: `None` if it was never tagged, empty after all were removed.
+//! Secret tags. They are `None` if the secret was never tagged, and empty if all were removed.
 
 use std::sync::Arc;
 
@@ -8,24 +8,24 @@ use crate::refusals::tag_quota;
 use crate::secrets::secret::Secret;
 
 impl Secret {
-    /// The secret with other tags put over its own.
+    /// Returns the secret with `new` merged into its tags.
     ///
     /// # Errors
-    /// InvalidRequest past so many.
+    /// InvalidRequest if the number of tags would grow beyond `most`.
     pub fn tagged(&self, new: Vec<Tag>, most: usize) -> Result<Self, ApiError> {
         Ok(Self { tags: with(self.tags.as_ref(), new, most)?, ..self.clone() })
     }
 
-    /// The secret without the tags of these keys.
+    /// Returns the secret without the tags that have these keys.
     pub fn untagged(&self, keys: &[Arc<str>]) -> Self {
         Self { tags: without(self.tags.as_ref(), keys), ..self.clone() }
     }
 }
 
-/// The tags with others put over them: a known key keeps its place, new ones come behind.
+/// Merges `new` into `tags`. Existing keys keep their position and new keys are appended.
 ///
 /// # Errors
-/// InvalidRequest past the quota.
+/// InvalidRequest if the quota is exceeded.
 fn with(tags: Option<&Vec<Tag>>, new: Vec<Tag>, most: usize) -> Result<Option<Vec<Tag>>, ApiError> {
     if new.is_empty() {
         return Ok(tags.cloned());
@@ -41,7 +41,6 @@ fn with(tags: Option<&Vec<Tag>>, new: Vec<Tag>, most: usize) -> Result<Option<Ve
     if next.len() > before.max(most) { Err(tag_quota()) } else { Ok(Some(next)) }
 }
 
-/// The tags without those of the keys.
 fn without(tags: Option<&Vec<Tag>>, keys: &[Arc<str>]) -> Option<Vec<Tag>> {
     tags.map(|tags| tags.iter().filter(|tag| !keys.contains(&tag.key)).cloned().collect())
 }

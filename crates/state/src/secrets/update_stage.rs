@@ -1,4 +1,4 @@
-//! UpdateSecretVersionStage: which moves of a label there are, and which are refused.
+//! Validation and application of UpdateSecretVersionStage.
 
 use types::{ApiError, StagingLabel};
 
@@ -9,13 +9,13 @@ use crate::refusals::{
 use crate::secrets::labels::{self, Labels};
 use crate::secrets::secret::Secret;
 
-/// The labels of the secret after the update.
+/// Returns the secret's labels after the update.
 ///
-/// A label that stands somewhere is only taken from there when the caller names the place, so that of two callers who
-/// mean to move it the second is told.
+/// An attached label moves only if the caller names the version that has it, so the second of two concurrent moves
+/// fails.
 ///
 /// # Errors
-/// InvalidParameter; ResourceNotFound for a version that the label is to move to and that is not there.
+/// ResourceNotFound if the target version does not exist; InvalidParameter for any other invalid move.
 pub(crate) fn updated(secret: &Secret, update: &UpdateSecretVersionStage) -> Result<Labels, ApiError> {
     let label = &update.label;
     let (to, from) = (update.move_to.as_ref(), update.remove_from.as_ref());

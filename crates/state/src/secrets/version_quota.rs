@@ -1,5 +1,5 @@
-//! The room for one more version of a secret: past the quota the oldest ones go, if they have no label and are not
-//! young.
+//! The version quota. Once a secret reaches it, the oldest unlabelled versions are evicted, provided that they are old
+//! enough.
 
 use types::{ApiError, Timestamp, limits};
 
@@ -8,10 +8,7 @@ use crate::refusals::version_quota;
 use crate::secrets::secret::{Secret, Version};
 use crate::state::State;
 
-/// Removes as many versions as have to go for one more.
-///
-/// # Errors
-/// LimitExceeded.
+/// Evicts enough versions for one more to fit, or fails with LimitExceeded.
 pub(crate) fn make_room(secret: &mut Secret, now: Timestamp, most: usize) -> Result<(), ApiError> {
     let mut excess = (secret.versions.len() + 1).saturating_sub(most);
     if excess == 0 {
@@ -30,14 +27,14 @@ pub(crate) fn make_room(secret: &mut Secret, now: Timestamp, most: usize) -> Res
 }
 
 impl State {
-    /// Time from which a secret takes the version that was refused with an error. `None` if the reason was another one,
-    /// or if so many versions have labels that time alone makes no room.
+    /// Returns when a version that was rejected with `refused` will fit. Returns `None` if the error was not the
+    /// version quota, or if so many versions are labelled that waiting cannot help.
     pub fn takes_version_from(&self, secret: &Secret, refused: &ApiError) -> Option<Timestamp> {
         let most = self.quota(Quota::VersionsPerSecret);
         if *refused != version_quota(most) {
             return None;
         }
-        // The state may be a little older than the refusal.
+        // This state may be slightly older than the one that rejected the write.
         let excess = (secret.versions.len() + 1).saturating_sub(most).max(1);
         let mut removable = secret.versions.iter().filter(|entry| !secret.is_labelled(&entry.version.id));
         let last = removable.nth(excess - 1)?.version.created;

@@ -1,7 +1,8 @@
-//! The versions of a secret, kept so that a secret with one more of them shares the others with the one before.
+//! A secret's version list, with structural sharing between copies.
 //!
-//! A put makes a new secret beside the old one, which readers hold. With one list each put would count up, and later
-//! down, the references of all versions, which are not in the processor's cache: that was most of what a put cost here.
+//! A put creates a new `Secret` while readers still hold the old one. With a flat list, each put would increment and
+//! later decrement the reference count of every version. Those counts are not in the CPU cache, and the misses would
+//! dominate the cost of a put.
 
 use std::ops::Index;
 use std::sync::Arc;
@@ -10,40 +11,38 @@ use types::VersionId;
 
 use crate::secrets::secret::VersionEntry;
 
-/// Versions of a block.
+/// The number of versions in a full block.
 const BLOCK: usize = 8;
 
-/// Versions in the order of creation.
+/// A secret's versions in creation order.
 #[derive(Clone, Default)]
 pub struct Versions {
-    /// All but the newest, shared between copies. A block is never empty.
+    /// All but the newest versions, shared between copies. A block is never empty.
     blocks: Vec<Arc<[VersionEntry]>>,
-    /// Fewer than [`BLOCK`].
+    /// Always has fewer than [`BLOCK`] entries.
     newest: Vec<VersionEntry>,
 }
 
 impl Versions {
-    /// The number of versions.
     pub fn len(&self) -> usize {
         self.parts().map(<[_]>::len).sum()
     }
 
-    /// Returns whether there is no version.
     pub fn is_empty(&self) -> bool {
         self.blocks.is_empty() && self.newest.is_empty()
     }
 
-    /// All of them, the oldest first.
+    /// Iterates from oldest to newest.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &VersionEntry> + Clone {
         self.blocks.iter().flat_map(|block| block.iter()).chain(&self.newest)
     }
 
-    /// The newest version.
+    /// Returns the newest version.
     pub fn last(&self) -> Option<&VersionEntry> {
         self.iter().next_back()
     }
 
-    /// The version at a place, counted from the oldest.
+    /// Returns the version at index `at`, counting from the oldest.
     pub fn get(&self, mut at: usize) -> Option<&VersionEntry> {
         for part in self.parts() {
             match at.checked_sub(part.len()) {
@@ -54,28 +53,25 @@ impl Versions {
         None
     }
 
-    /// The version of that id.
     pub fn of_id(&self, id: &VersionId) -> Option<&VersionEntry> {
         let mark = VersionEntry::mark_of(id);
         self.iter().rev().find(|entry| entry.mark == mark && entry.version.id == *id)
     }
 
-    /// The version whose record has that part.
+    /// Returns the version with this part number.
     pub fn of_part(&self, part: u64) -> Option<&VersionEntry> {
         let entries = self.parts().find(|entries| reaches(entries, part))?;
         let at = entries.binary_search_by_key(&part, |entry| entry.version.part).ok()?;
         entries.get(at)
     }
 
-    /// No versions, and room for some.
     pub(crate) fn with_capacity(count: usize) -> Self {
         Self { blocks: Vec::new(), newest: Vec::with_capacity(count.min(BLOCK)) }
     }
 
-    /// Adds the newest version.
     pub(crate) fn push(&mut self, entry: VersionEntry) {
         if self.newest.is_empty() {
-            // Most secrets stay with one version, and a vector that grows by itself would begin with four.
+            // Most secrets only ever have one version, and `Vec` would allocate space for four.
             self.newest.reserve_exact(1);
         }
         self.newest.push(entry);
@@ -84,7 +80,7 @@ impl Versions {
         }
     }
 
-    /// Puts a version in the place of the one with the same part.
+    /// Replaces the version that has the same part number.
     pub(crate) fn replace(&mut self, entry: VersionEntry) {
         let part = entry.version.part;
         let is_it = |entry: &VersionEntry| entry.version.part == part;
@@ -97,7 +93,7 @@ impl Versions {
         }
     }
 
-    /// Drops those that are not to be kept; blocks that lose nothing stay shared.
+    /// Retains the versions that match `keep`. Unaffected blocks stay shared.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&VersionEntry) -> bool) {
         self.blocks.retain_mut(|block| {
             let kept: Vec<_> = block.iter().map(&mut keep).collect();
@@ -114,13 +110,12 @@ impl Versions {
     }
 }
 
-/// Returns whether the version of that part is among these entries, which are in the order of their parts, or before
-/// them.
+/// Returns whether `part` falls within or before `entries`, which are sorted by part number.
 fn reaches(entries: &[VersionEntry], part: u64) -> bool {
     entries.last().is_some_and(|last| last.version.part >= part)
 }
 
-/// Equality ignores the division into blocks, which depends on removals.
+/// Equality ignores block boundaries, which depend on past removals.
 impl PartialEq for Versions {
     fn eq(&self, other: &Self) -> bool {
         self.iter().eq(other.iter())
@@ -217,7 +212,7 @@ mod tests {
         let mut cut: Versions = (0..30).map(entry).collect();
         cut.retain(|entry| entry.version.part % 3 == 0);
         let made: Versions = (0..30).step_by(3).map(entry).collect();
-        // The identity of a version is its content.
+        // Versions compare by content.
         assert!(cut == made && cut.blocks.len() != made.blocks.len());
         assert!(made != (0..30).step_by(2).map(entry).collect());
     }

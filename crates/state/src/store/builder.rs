@@ -1,4 +1,4 @@
-//! Puts a state together from its records.
+//! Rebuilds a state from its stored records.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,13 +12,12 @@ use crate::state::State;
 use crate::store::index_builder::IndexBuilder;
 use crate::store::record::{Counters, Record, RecordKey, RecordKind, SecretRecord, VersionPart};
 
-/// A record that does not fit those before it.
+/// A record that is inconsistent with the records before it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("record {key:?} {why}")]
 pub struct UnexpectedRecord {
-    /// The record.
     pub key: RecordKey,
-    /// The fault of the record.
+    /// What is wrong with the record.
     pub why: &'static str,
 }
 
@@ -28,25 +27,25 @@ impl From<BrokenInvariant> for UnexpectedRecord {
     }
 }
 
-/// Puts a state together from its records, which arrive in the order of their keys.
+/// Builds a state from records that arrive in key order.
 #[derive(Debug, Default)]
 pub struct StateBuilder {
     state: State,
     last: Option<RecordKey>,
-    /// Secrets that wait for their versions, in the order of their numbers.
+    /// Secrets whose versions have not arrived yet, in UID order.
     waiting: VecDeque<SecretRecord>,
-    /// Versions that have come for the first of these secrets.
+    /// The versions received so far for the first secret in `waiting`.
     versions: Versions,
-    /// Secrets that have wraps for other regions. The wraps are checked once the replicas have come.
+    /// Secrets with data keys wrapped for other regions. They are checked after the replicas have been loaded.
     wrapped: Vec<SecretUid>,
     indexes: IndexBuilder,
 }
 
 impl StateBuilder {
-    /// Takes the next record.
+    /// Adds the next record.
     ///
     /// # Errors
-    /// [`UnexpectedRecord`] for a record that is not where it belongs or contradicts another one.
+    /// [`UnexpectedRecord`] if the record is out of place or contradicts another one.
     pub fn push(&mut self, key: RecordKey, record: Record) -> Result<(), UnexpectedRecord> {
         require(self.last.is_none_or(|last| last < key), key, "is out of order")?;
         require(self.last.is_some() || key.kind == RecordKind::Counters, key, "stands where the counters belong")?;
@@ -69,10 +68,10 @@ impl StateBuilder {
         }
     }
 
-    /// The state, once all records have come.
+    /// Returns the state after the last record has been added.
     ///
     /// # Errors
-    /// [`UnexpectedRecord`] for a record that is missing, or that breaks an invariant of the whole.
+    /// [`UnexpectedRecord`] if a record is missing or violates a global invariant.
     pub fn finish(mut self) -> Result<State, UnexpectedRecord> {
         require(self.last.is_some(), RecordKey::single(RecordKind::Counters), "is missing")?;
         while let Some(record) = self.waiting.pop_front() {
@@ -83,7 +82,7 @@ impl StateBuilder {
         for secret in self.wrapped.iter().filter_map(|uid| self.state.secrets.get(uid)) {
             self.state.invariant_wraps_are_for_replicas(secret)?;
         }
-        // The invariants of each secret were checked when it was complete.
+        // The per-secret invariants were checked as each secret was completed.
         self.state.invariants_of_the_whole()?;
         Ok(self.state)
     }
@@ -104,7 +103,7 @@ impl StateBuilder {
         Ok(())
     }
 
-    /// Gives a secret the versions that have come, and enters it into the state.
+    /// Attaches the received versions to a secret and inserts it into the state.
     fn complete(&mut self, record: SecretRecord) -> Result<(), UnexpectedRecord> {
         let SecretRecord { secret, versions: parts } = record;
         let key = RecordKey::numbered(RecordKind::Secret, secret.uid.0);
@@ -121,7 +120,7 @@ impl StateBuilder {
 }
 
 impl State {
-    /// Lets the records of the tables be found, in a state whose secrets are all there.
+    /// Builds the secondary indexes of the tables. All secrets must be loaded first.
     fn index_rows(&mut self) -> Result<(), BrokenInvariant> {
         self.proposals.index();
         self.keys.index = KeyIndex::of_keys(self.keys.by_id.values());
@@ -134,7 +133,8 @@ impl State {
     }
 }
 
-/// Names the versions by the texts that they have themselves, as a secret does that was made by commands.
+/// Makes the labels and the creation token share their version's ID allocation, as they do in a secret built by
+/// commands.
 fn share_version_ids(secret: &mut Secret) {
     let names = secret.labels.iter_mut().map(|(_, holder)| holder).chain([&mut secret.create_token]);
     for name in names {

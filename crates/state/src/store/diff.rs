@@ -1,4 +1,4 @@
-//! Differences between the records of two states, which an incremental checkpoint writes.
+//! Record-level diffs between two states, for incremental checkpoints.
 
 use std::cmp::Ordering;
 use std::iter;
@@ -11,14 +11,11 @@ use crate::state::State;
 use crate::store::record::{Record, RecordKey, RecordKind};
 use crate::store::table::Each;
 
-/// One difference between two states.
+/// A difference in one record between two states.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// The record is new.
     Add(RecordKey, Record),
-    /// The record was there and is another one now.
     Update(RecordKey, Record),
-    /// The record is gone.
     Remove(RecordKey),
 }
 
@@ -33,13 +30,13 @@ impl Change {
 }
 
 impl State {
-    /// The changes that turn the records of `earlier` into those of this state, each key at most once, in the same
-    /// order on every node.
+    /// Returns the changes that turn the records of `earlier` into those of this state. Each key appears at most once,
+    /// and the order is the same on every node.
     ///
-    /// Secrets, versions and results of proposals come in the order of their keys, each kind for itself.
+    /// Secrets, versions and proposal results are each in key order.
     ///
-    /// It holds for any two states. The cost is that of the difference when one was made from the other by
-    /// `apply`: what they share is skipped by address.
+    /// This works for any two states. If one was derived from the other by `apply`, the cost is proportional to the
+    /// difference, because shared data is skipped by pointer comparison.
     pub fn changes_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = Change> + Send + use<'a> {
         RecordKind::all().flat_map(move |kind| self.changes_of(earlier, kind))
     }
@@ -50,7 +47,7 @@ impl State {
                 let counters = Some(self.counters()).filter(|counters| *counters != earlier.counters());
                 Box::new(counters.map(Change::update).into_iter())
             }
-            // With those of their versions.
+            // Also yields the changes to each secret's versions.
             RecordKind::Secret => Box::new(earlier.secrets.diff(&self.secrets).flat_map(secret_changes)),
             _ => self.row_changes(earlier, kind),
         }
@@ -69,7 +66,7 @@ fn secret_changes(item: DiffItem<'_, '_, SecretUid, Arc<Secret>>) -> Vec<Change>
             iter::once(Change::Remove(secret)).chain(versions).collect()
         }
         DiffItem::Update { old: (_, old), new: (_, new) } => {
-            // A version that was wrapped anew leaves the rest of its secret as it was.
+            // Rewrapping a version leaves the secret's own record unchanged.
             let is_same = || Record::secret(old) == Record::secret(new);
             let has_changed = old.last_changed != new.last_changed || !is_same();
             let mut changes: Vec<_> = has_changed.then(|| Change::update(Record::secret(new))).into_iter().collect();
@@ -79,7 +76,7 @@ fn secret_changes(item: DiffItem<'_, '_, SecretUid, Arc<Secret>>) -> Vec<Change>
     }
 }
 
-/// Merges the versions of two states of one secret, both in the order of their parts.
+/// Diffs the versions of two states of a secret. Both lists are sorted by part.
 fn version_changes(old: &Secret, new: &Secret, changes: &mut Vec<Change>) {
     let mut olds = old.versions.iter().peekable();
     let mut news = new.versions.iter().peekable();

@@ -1,7 +1,7 @@
-//! The indexes of a state that is put together from its records.
+//! Bulk-builds the secret indexes while a state is loaded.
 //!
-//! A name or an ARN that is added to a map somewhere in its middle costs a walk over nodes and texts that are in no
-//! cache; with a million secrets that was most of a start. So they are collected, sorted once, and added in order.
+//! Inserting names and ARNs in random order walks tree nodes and strings that are not in the CPU cache, which dominates
+//! startup time with a million secrets. They are therefore collected, sorted once and inserted in order.
 
 use std::collections::BTreeMap;
 use std::{panic, thread};
@@ -14,7 +14,7 @@ use crate::secrets::secret::{Secret, SecretUid};
 use crate::state::{NamespaceIndex, State};
 use crate::store::record::{RecordKey, RecordKind};
 
-/// Collects what secrets are found by. They come in the order of their numbers.
+/// Collects the names and ARNs of secrets, which must arrive in UID order.
 #[derive(Debug, Default)]
 pub(crate) struct IndexBuilder {
     namespaces: BTreeMap<Namespace, Vec<(SecretName, SecretUid)>>,
@@ -22,7 +22,7 @@ pub(crate) struct IndexBuilder {
 }
 
 impl IndexBuilder {
-    /// Notes a secret, and has it share the namespace of the others.
+    /// Adds a secret, and interns its namespace so that secrets share one allocation.
     pub(crate) fn push(&mut self, secret: &mut Secret) {
         if !self.namespaces.contains_key(&secret.namespace) {
             self.namespaces.insert(secret.namespace.clone(), Vec::new());
@@ -35,10 +35,10 @@ impl IndexBuilder {
         self.arns.push(arn_index::Entry::new(&secret.arn, secret.uid));
     }
 
-    /// Puts the indexes into a state that has none yet.
+    /// Installs the indexes in a state that has none yet.
     ///
     /// # Errors
-    /// A secret that has the name or the ARN of one before it.
+    /// Fails if a secret has the same name or ARN as an earlier one.
     pub(crate) fn finish(self, state: &mut State) -> Result<(), BrokenInvariant> {
         let Self { namespaces, arns } = self;
         let (indexes, arns) = thread::scope(|scope| {
@@ -57,11 +57,11 @@ fn broken(uid: SecretUid, why: &'static str) -> BrokenInvariant {
     BrokenInvariant { key: RecordKey::numbered(RecordKind::Secret, uid.0), why }
 }
 
-/// The index of a namespace; or the later one of two secrets of one name.
+/// Builds the index of a namespace. If two secrets have the same name, returns the later one's UID as the error.
 fn index(names: Vec<(SecretName, SecretUid)>) -> Result<NamespaceIndex, SecretUid> {
     let by_creation = names.iter().map(|(_, uid)| *uid).collect();
     let shared = shared_prefix(&names);
-    // The start of the part that differs lies beside the number: nearly every comparison ends there.
+    // Store the first bytes after the common prefix inline, so that almost no comparison has to dereference the name.
     let mut sorted: Vec<_> = names.into_iter().map(|(name, uid)| (start(&name, shared), name, uid)).collect();
     sorted.sort_unstable();
     let twice = sorted.windows(2).find(|pair| pair[0].1 == pair[1].1);
@@ -72,7 +72,7 @@ fn index(names: Vec<(SecretName, SecretUid)>) -> Result<NamespaceIndex, SecretUi
     Ok(NamespaceIndex { by_name, by_creation })
 }
 
-/// Bytes with which all the names begin.
+/// Returns the length in bytes of the prefix that all names share.
 fn shared_prefix(names: &[(SecretName, SecretUid)]) -> usize {
     let Some((first, rest)) = names.split_first() else { return 0 };
     let first = first.0.as_str().as_bytes();
@@ -81,7 +81,8 @@ fn shared_prefix(names: &[(SecretName, SecretUid)]) -> usize {
     })
 }
 
-/// The bytes of a name from a place on as a number: in the order of the names, unless they are the same.
+/// Packs the 16 bytes of `name` starting at `from` into an integer. Unequal integers sort in the same order as the
+/// names.
 fn start(name: &SecretName, from: usize) -> u128 {
     let bytes = name.as_str().as_bytes().get(from..).unwrap_or_default();
     let mut digits = [0; size_of::<u128>()];

@@ -1,7 +1,7 @@
-//! Sorted lists of things by what they belong to, for indexes.
+//! A sorted multimap for secondary indexes.
 //!
-//! All lists of an index lie in one set. So a short list costs no node of its own: most users have one access key, and
-//! most accounts have few certificates.
+//! All lists of an index share one set, so a short list needs no tree node of its own. Most users have one access key,
+//! and most accounts have few certificates.
 
 use std::cmp::Ordering;
 use std::iter;
@@ -9,10 +9,10 @@ use std::ops::Bound;
 
 use imbl::{OrdMap, OrdSet};
 
-/// Lists by their keys. No list is empty.
+/// Maps each key to a non-empty sorted list of values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Lists<K: Ord + Clone, V: Ord + Clone> {
-    /// Entries are `Some`. `None` comes before all entries of a list, so a look at the list can begin there.
+    /// Stored values are always `Some`. `None` sorts before them, so it serves as the lower bound when scanning a list.
     entries: OrdSet<(K, Option<V>)>,
     lengths: OrdMap<K, usize>,
 }
@@ -24,14 +24,14 @@ impl<K: Ord + Clone, V: Ord + Clone> Default for Lists<K, V> {
 }
 
 impl<K: Ord + Clone, V: Ord + Clone> Lists<K, V> {
-    /// Adds an entry to a list, unless it is there.
+    /// Adds `value` to the list for `key`, unless it is already present.
     pub(crate) fn insert(&mut self, key: K, value: V) {
         if self.entries.insert((key.clone(), Some(value))).is_none() {
             *self.lengths.entry(key).or_default() += 1;
         }
     }
 
-    /// Takes an entry from a list, if it is there.
+    /// Removes `value` from the list for `key`, if it is present.
     pub(crate) fn remove(&mut self, key: K, value: V) {
         let entry = (key, Some(value));
         if self.entries.remove(&entry).is_none() {
@@ -45,24 +45,24 @@ impl<K: Ord + Clone, V: Ord + Clone> Lists<K, V> {
         }
     }
 
-    /// Number of lists.
+    /// Returns the number of keys.
     pub(crate) fn count(&self) -> usize {
         self.lengths.len()
     }
 
-    /// The length of a list.
+    /// Returns the number of values for `key`.
     pub(crate) fn len(&self, key: &K) -> usize {
         self.lengths.get(key).copied().unwrap_or_default()
     }
 
-    /// The entries of a list behind one, which need not be there, in their order.
+    /// Returns the values for `key` in order, starting after `after`, which need not be present.
     pub(crate) fn after(&self, key: K, after: Option<V>) -> impl Iterator<Item = &V> + use<'_, K, V> {
         let behind = self.entries.range((Bound::Excluded((key.clone(), after)), Bound::Unbounded));
         behind.take_while(move |(of, _)| *of == key).filter_map(|(_, value)| value.as_ref())
     }
 }
 
-/// The entries of two sorted lists in one, each once.
+/// Merges two sorted iterators. An item that is in both is yielded once.
 pub(crate) fn merged<T: Ord>(one: impl Iterator<Item = T>, other: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
     let (mut one, mut other) = (one.peekable(), other.peekable());
     iter::from_fn(move || {

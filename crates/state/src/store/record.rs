@@ -1,6 +1,6 @@
-//! The state as a set of small records, for checkpoints and snapshots.
+//! Record representation of the state, used for checkpoints and snapshots.
 //!
-//! A record is the unit that is written when something changed; `storage` gives it bytes and seals it.
+//! A state record is the unit that is written when the state changes. `storage` encodes and encrypts it.
 
 use std::iter;
 use std::sync::Arc;
@@ -35,13 +35,13 @@ use crate::state::State;
 use crate::store::diff::Change;
 use crate::store::table::{Each, Listed, Rows, Stored};
 
-/// Writes [`RecordKind`], [`Record`], and what goes through the tables of all kinds.
+/// Generates [`RecordKind`], [`Record`] and the methods that dispatch over all tables.
 macro_rules! records {
     (
         apart { $($(#[$apart_doc:meta])* $apart:ident($content:ty) = $apart_number:literal;)+ }
         tables { $($(#[$doc:meta])* $kind:ident($row:ty) = $number:literal in $($place:ident).+;)+ }
     ) => {
-        /// The kind of a record. The numbers stand on disk and are never used again.
+        /// The kind of a state record. The numbers are stored on disk and must never be reused.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(u8)]
         pub enum RecordKind {
@@ -50,7 +50,7 @@ macro_rules! records {
         }
 
         impl RecordKind {
-            /// The kind of that number on disk.
+            /// Returns the kind with this on-disk number.
             pub const fn of_number(number: u8) -> Option<Self> {
                 match number {
                     $($apart_number => Some(Self::$apart),)+
@@ -60,7 +60,6 @@ macro_rules! records {
             }
         }
 
-        /// A record's content.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub enum Record {
             $($(#[$apart_doc])* $apart($content),)+
@@ -76,7 +75,7 @@ macro_rules! records {
         })+
 
         impl Record {
-            /// The key of a record of a table.
+            /// Returns the record's key, or `None` if the record is not stored in a table.
             fn row_key(&self) -> Option<RecordKey> {
                 match self {
                     $(Self::$kind(row) => Some(RecordKey::numbered(RecordKind::$kind, row.number())),)+
@@ -93,7 +92,7 @@ macro_rules! records {
                 }
             }
 
-            /// The changes of a table since an earlier state.
+            /// Returns the changes to one table since `earlier`.
             pub(crate) fn row_changes<'a>(&'a self, earlier: &'a Self, kind: RecordKind) -> Each<'a, Change> {
                 match kind {
                     $(RecordKind::$kind => self.$($place).+.changes_since(&earlier.$($place).+),)+
@@ -101,16 +100,16 @@ macro_rules! records {
                 }
             }
 
-            /// The records that need a higher level. They keep the level from falling.
+            /// Returns the keys of the records that require a level above `level`. They block a downgrade.
             ///
-            /// Those that stand apart have no member yet that came with a later level.
+            /// The `apart` kinds are not checked: none of them has a field from a later level yet.
             pub fn records_above(&self, level: Level) -> Vec<RecordKey> {
                 let mut above = Vec::new();
                 $(above.extend(self.$($place).+.above(level));)+
                 above
             }
 
-            /// Puts a record into its table; false if its key is taken there.
+            /// Inserts a record into its table. Returns `false` if the key is already in use.
             pub(crate) fn load(&mut self, record: Record) -> bool {
                 match record {
                     $(Record::$kind(row) => self.$($place).+.load(row),)+
@@ -118,7 +117,7 @@ macro_rules! records {
                 }
             }
 
-            /// Checks the records of all tables.
+            /// Checks the invariants of every table.
             pub(crate) fn check_rows(&self) -> Result<(), BrokenInvariant> {
                 $(self.$($place).+.check(self)?;)+
                 Ok(())
@@ -127,125 +126,107 @@ macro_rules! records {
     };
 }
 
-// Kind, type, number on disk and place in the state. The state holds what stands apart in another form than the
-// records, which are made here, in `change.rs` and in `builder.rs`.
+// Each line gives the kind, the type, the on-disk number and, for tables, the field of `State`. The `apart` kinds have
+// a different in-memory representation, so the code that lists, diffs and loads records converts them by hand.
 records! {
     apart {
-        /// Log time, the next number and the floor of the memory of proposals; exactly one.
+        /// Log time, the next record number and the floor of the retained proposal results. Exactly one exists.
         Counters(Counters) = 1;
         /// A secret without the contents of its versions.
         Secret(SecretRecord) = 6;
-        /// A version of the secret whose number is the key's id.
+        /// A secret version. The key's `id` is the secret's UID.
         Version(Arc<Version>) = 7;
     }
     tables {
-        /// Facts that `Bootstrap` wrote; one after it.
+        /// The data written by `Bootstrap`. Exactly one exists after bootstrap.
         Cluster(Cluster) = 2 in cluster;
-        /// An access key.
         AccessKey(AccessKey) = 3 in identities.access_keys;
-        /// A name in client certificates.
+        /// A binding of a client certificate name to a principal.
         Binding(Binding) = 4 in identities.bindings;
-        /// An encryption key.
         EncryptionKey(EncryptionKey) = 5 in keys.by_id;
-        /// A remembered result of a proposal.
+        /// The retained result of a proposal.
         Proposal(ProposalResult) = 8 in proposals.by_index;
-        /// A node's data directory.
+        /// The identity and boot history of a node's data directory.
         NodeBoot(NodeBoot) = 9 in boots;
-        /// The policy of a secret, or its end.
+        /// A secret's resource policy, or its tombstone.
         ResourcePolicy(ResourcePolicy) = 10 in policies;
-        /// A replica of a secret.
         Replica(Replica) = 11 in replicas.by_uid;
-        /// A name of a key.
         Alias(Alias) = 12 in keys.aliases.by_uid;
-        /// A grant of a key.
         Grant(Grant) = 13 in keys.grants.by_uid;
-        /// A key that is gone.
+        /// The tombstone of a destroyed key.
         DestroyedKey(DestroyedKey) = 14 in keys.destroyed.by_uid;
-        /// The progress of a rewrap.
+        /// The progress of a rewrap job.
         Rewrap(RewrapJob) = 15 in keys.rewraps;
-        /// The keyring that came through the log; one at most.
+        /// The keyring replicated through the log. At most one exists.
         Keyring(Keyring) = 16 in keyring;
-        /// A user.
         User(User) = 17 in identities.users;
-        /// A group.
         Group(Group) = 18 in identities.groups;
-        /// A role.
         Role(Role) = 19 in identities.roles;
-        /// A managed policy.
         ManagedPolicy(ManagedPolicy) = 20 in identities.policies;
-        /// The last use of an access key.
         LastUse(LastUse) = 21 in identities.last_uses;
-        /// The quotas that were set; one at most.
+        /// Quota overrides. At most one exists.
         Quotas(Quotas) = 22 in quotas;
-        /// An MFA device.
         MfaDevice(MfaDevice) = 23 in identities.mfa_devices;
-        /// An identity provider.
         OidcProvider(OidcProvider) = 24 in identities.oidc_providers;
-        /// An account of a tenant.
+        /// A tenant account.
         Account(Account) = 30 in accounts;
-        /// A rotator.
         Rotator(RegisteredRotator) = 35 in rotations.rotators;
-        /// A rotation of a secret, under way or ended.
+        /// A secret's current or most recent rotation.
         RotationJob(RotationJob) = 36 in rotations.jobs;
-        /// Anchors of a node's audit trail.
         TrailAnchors(TrailAnchors) = 40 in trails;
-        /// The history of changes that watches resume in; one at most.
+        /// The change history that watches resume from. At most one exists.
         History(History) = 45 in changes.history;
-        /// A secret that is gone, for watches.
+        /// The tombstone of a deleted secret, retained for watches.
         GoneSecret(GoneSecret) = 46 in changes.gone;
-        /// The level of the cluster; one at most, and none at the first level.
+        /// The cluster level. At most one exists, and none at level 1.
         Upgrade(Upgrade) = 50 in upgrade;
-        /// An authority of the cluster.
+        /// One of the cluster's certificate authorities.
         Authority(Authority) = 70 in authorities;
-        /// Certificates of a member.
         NodeCertificates(NodeCertificates) = 71 in certificates;
-        /// Authorities of clients that were added or removed; one at most.
+        /// Client CAs that were added or removed. At most one exists.
         ClientAuthorities(ClientAuthorities) = 72 in client_authorities;
-        /// The last founding from a saved state; one at most.
+        /// The most recent bootstrap from a backup. At most one exists.
         Founding(Founding) = 60 in founding;
-        /// The schedule of backups; one at most.
+        /// The backup schedule. At most one exists.
         BackupSchedule(BackupSchedule) = 80 in backup_schedule;
-        /// The progress of that; one at most.
+        /// The progress of scheduled backups. At most one exists.
         BackupProgress(BackupProgress) = 81 in backup_progress;
-        /// An alarm.
         Alarm(Alarm) = 90 in monitoring.alarms;
-        /// An entry in the history of alarms.
+        /// An alarm history entry.
         AlarmEvent(AlarmEvent) = 91 in monitoring.events;
-        /// A topic.
         Topic(Topic) = 92 in monitoring.topics;
-        /// A message that waits for receivers.
+        /// A notification awaiting delivery to subscribers.
         Notice(Notice) = 93 in monitoring.notices;
-        /// A metric filter.
         MetricFilter(MetricFilter) = 94 in monitoring.filters;
-        /// A metric with one unit.
+        /// A metric in one unit.
         Series(Series) = 95 in monitoring.series;
-        /// Points of a series.
+        /// Data points of a series.
         Points(Points) = 96 in monitoring.points;
-        /// The last record of a node's audit trail that is counted.
+        /// The last audit record of a node that has been metered.
         Meter(Meter) = 97 in monitoring.meters;
-        /// Sums of usage.
+        /// Usage totals.
         Usage(Usage) = 98 in monitoring.usage;
-        /// The start of the time that a secret is charged for.
+        /// The start of a secret's billable period.
         Stretch(Stretch) = 99 in monitoring.stretches;
         /// The start of an account's trial.
         Trial(Trial) = 100 in monitoring.trials;
-        /// The password of a user.
+        /// A user's console password.
         LoginProfile(LoginProfile) = 110 in sign_ins.profiles;
-        /// A session of the console that has ended early.
+        /// A console session that was revoked before it expired.
         EndedSession(EndedSession) = 111 in sign_ins.ended;
-        /// Earlier rotations of a secret.
+        /// A secret's rotation history.
         PastRotations(PastRotations) = 112 in past_rotations;
     }
 }
 
 impl RecordKind {
-    /// All kinds in the order of their numbers.
+    /// Returns all kinds in numeric order.
     pub(crate) fn all() -> impl Iterator<Item = Self> + Send {
         (0..=u8::MAX).filter_map(Self::of_number)
     }
 
-    /// Returns whether a record of the kind has a number that was drawn for it. The others have the number of the thing
-    /// that they belong to.
+    /// Returns whether records of this kind are allocated their own number. Other records use the number of the object
+    /// they belong to.
     pub(crate) const fn draws_numbers(self) -> bool {
         !matches!(
             self,
@@ -280,55 +261,54 @@ impl RecordKind {
     }
 }
 
-/// The name of a record: numbers only, so that it may stand in the clear on disk.
+/// Identifies a state record. It contains only numbers, so it can be stored on disk in plaintext.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecordKey {
-    /// The kind of the record.
     pub kind: RecordKind,
-    /// The record's number: a secret's uid, also for its policy and its rotation, a key's for its rewrap, an access
-    /// key's for its last use, a proposal's log index, a node's id, an authority's role, 0 for the single ones.
+    /// The record number. This is the secret's UID for a secret, its policy and its rotation; the key's number for a
+    /// rewrap job; the access key's number for its last use; the log index for a proposal; the node ID for per-node
+    /// records; the role for a CA; and 0 for singletons.
     pub id: u64,
-    /// The part of a version; 0 for all others.
+    /// The part number for a secret version, and 0 otherwise.
     pub part: u64,
 }
 
-/// Counters of the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counters {
-    /// The highest stamp that was applied.
+    /// The highest timestamp applied so far.
     pub time: Timestamp,
-    /// The number of the next record.
+    /// The next record number to allocate.
     pub next_uid: u64,
     /// See [`crate::Proposals`].
     pub forgotten_through: u64,
 }
 
-/// A secret without the contents of its versions, which have records of their own.
+/// A secret without the contents of its versions, which are separate records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SecretRecord {
-    /// The secret; its `versions` are empty here.
+    /// The secret, with `versions` left empty.
     pub secret: Arc<Secret>,
-    /// Versions of the secret, in the order of creation.
+    /// The secret's versions, in creation order.
     pub versions: Vec<VersionPart>,
 }
 
-/// Facts about a version in its secret's record.
+/// Per-version metadata stored in the secret's record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionPart {
-    /// The part of the version's record.
+    /// The part number of the version's record.
     pub part: u64,
-    /// The UTC day of the last GetSecretValue of this version.
+    /// The UTC day of the last GetSecretValue call for this version.
     pub last_accessed: Option<Timestamp>,
 }
 
 impl State {
-    /// All records in the order of their keys. The iterator keeps the state that it began with.
+    /// Returns all records in key order. The iterator owns a snapshot of the state.
     pub fn records(&self) -> impl Iterator<Item = (RecordKey, Record)> + Send + use<> {
         let state = self.clone();
         RecordKind::all().flat_map(move |kind| state.records_of(kind))
     }
 
-    /// The records of a kind in the order of their keys.
+    /// Returns the records of one kind in key order.
     pub(crate) fn records_of(&self, kind: RecordKind) -> Each<'static, (RecordKey, Record)> {
         let secrets = || self.secrets.clone().into_iter();
         match kind {
@@ -342,7 +322,6 @@ impl State {
         }
     }
 
-    /// The record of the counters.
     pub(crate) const fn counters(&self) -> (RecordKey, Record) {
         let counters =
             Counters { time: self.time, next_uid: self.next_uid, forgotten_through: self.proposals.forgotten_through };
@@ -351,7 +330,7 @@ impl State {
 }
 
 impl RecordKey {
-    /// The key of a kind that has one record only.
+    /// Returns the key of a singleton record.
     pub(crate) const fn single(kind: RecordKind) -> Self {
         Self::numbered(kind, 0)
     }
@@ -366,7 +345,8 @@ impl RecordKey {
 }
 
 impl Record {
-    /// Returns whether the record belongs under `key`. A version does not know its secret.
+    /// Returns whether the record belongs under `key`. A version does not identify its secret, so only its part number
+    /// is checked.
     pub fn is_of(&self, key: RecordKey) -> bool {
         let own = match self {
             Self::Counters(_) => Some(RecordKey::single(RecordKind::Counters)),

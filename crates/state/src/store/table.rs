@@ -1,8 +1,7 @@
-//! Tables of records: what the state keeps one by one, and a checkpoint writes one by one.
+//! Tables of state records, which are stored and checkpointed individually.
 //!
-//! A type that is [`Stored`] names the key of its records and checks its invariants. The list in `record.rs` names its
-//! kind and its place in the state. The rest follows from these two: the records of a snapshot, the changes between two
-//! states, loading and the invariants.
+//! A [`Stored`] type defines its key and checks its own invariants. The `records!` list assigns its kind and its field
+//! in the state. Snapshots, diffs between states, loading and invariant checks are all derived from those two.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -18,76 +17,73 @@ use crate::state::State;
 use crate::store::diff::Change;
 use crate::store::record::{Record, RecordKey, RecordKind};
 
-/// Records or changes of one kind, one after the other.
+/// A boxed iterator, typically over records or changes of one kind.
 pub(crate) type Each<'a, T> = Box<dyn Iterator<Item = T> + Send + 'a>;
 
-/// The result of a check of a record: what is wrong, as the end of a sentence that begins with the record.
+/// The result of checking a record. The error completes a sentence whose subject is the record.
 pub(crate) type Check = Result<(), &'static str>;
 
-/// Fails with `why` unless a condition holds.
+/// Fails with `why` unless `holds` is true.
 pub(crate) const fn ensure(holds: bool, why: &'static str) -> Check {
     if holds { Ok(()) } else { Err(why) }
 }
 
-/// A type of the list in `record.rs`, which writes this implementation.
+/// A type in the `records!` list, which generates the implementation.
 pub(crate) trait Listed: Sized {
     const KIND: RecordKind;
 
     fn record(this: &Arc<Self>) -> Record;
 }
 
-/// A type whose values are records.
+/// A type that is stored as state records.
 pub(crate) trait Stored: Listed + Clone + Eq + fmt::Debug + Send + Sync + 'static {
-    /// The key of a record in its table; `()` for a kind of which there is one at most.
+    /// The record's key in its table, or `()` for a singleton.
     type Key: Ord + Clone + fmt::Debug + Send + Sync + 'static;
 
-    /// True if keys are in the order of the numbers. Otherwise each writing of all records sorts them.
+    /// Whether key order matches record number order. If not, the records are sorted each time they are all written.
     const IN_ORDER: bool = false;
 
-    /// The record's key.
     fn key(&self) -> Self::Key;
 
-    /// The number that names the record on disk; 0 for a kind of which there is one at most.
+    /// Returns the number that identifies the record on disk, or 0 for a singleton.
     fn number(&self) -> u64 {
         0
     }
 
-    /// The lowest level at which the state may have the record. A type or a member that came with a later level says so
-    /// here.
+    /// Returns the lowest level at which the record may exist. Override this for a type or field that was introduced at
+    /// a later level.
     fn level(&self) -> Level {
         Level::FIRST
     }
 
-    /// Checks the invariants of the record.
     fn check(&self, _state: &State) -> Check {
         Ok(())
     }
 }
 
-/// The place of all records of a kind in the state.
+/// A container for all records of one kind.
 pub(crate) trait Rows<R> {
-    /// All records in the order of their numbers.
+    /// Returns all records, ordered by record number.
     fn records(&self) -> Each<'static, (RecordKey, Record)>;
 
-    /// The changes that lead from the records of `earlier` to these.
+    /// Returns the changes that turn `earlier` into `self`.
     fn changes_since<'a>(&'a self, earlier: &'a Self) -> Each<'a, Change>;
 
-    /// The keys of the records that need a higher level.
+    /// Returns the keys of the records that require a level above `level`.
     fn above(&self, level: Level) -> Vec<RecordKey>;
 
-    /// Adds a record that was stored; false if its key is taken.
+    /// Inserts a persisted record. Returns `false` if its key was already in use.
     fn load(&mut self, record: Arc<R>) -> bool;
 
-    /// Checks all records.
     fn check(&self, state: &State) -> Result<(), BrokenInvariant>;
 }
 
-/// Records of a kind by their keys, in a persistent map.
+/// A persistent map of the records of one kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Table<R: Stored>(OrdMap<R::Key, Arc<R>>);
 
 impl<R: Stored> Table<R> {
-    /// Adds a record, or puts it in the place of the one with the same key, which is returned.
+    /// Inserts a record and returns the one it replaces, if any.
     pub(crate) fn put(&mut self, record: impl Into<Arc<R>>) -> Option<Arc<R>> {
         let record = record.into();
         self.0.insert(record.key(), record)
@@ -107,7 +103,8 @@ impl<R: Stored> Default for Table<R> {
     }
 }
 
-/// Reads go to the map; writes only through [`Table::put`], so that each record stands under its own key.
+/// Gives read-only access to the map. Inserts go through [`Table::put`], so that each record is stored under its own
+/// key.
 impl<R: Stored> Deref for Table<R> {
     type Target = OrdMap<R::Key, Arc<R>>;
 
@@ -145,7 +142,7 @@ impl<R: Stored> Rows<R> for Table<R> {
     }
 }
 
-/// The only record of its kind, if it is there.
+/// A singleton record.
 impl<R: Stored> Rows<R> for Option<Arc<R>> {
     fn records(&self) -> Each<'static, (RecordKey, Record)> {
         Box::new(self.as_ref().map(named).into_iter())
@@ -186,10 +183,10 @@ fn sorted(mut records: Vec<(RecordKey, Record)>) -> Each<'static, (RecordKey, Re
     Box::new(records.into_iter())
 }
 
-/// The old record and the new one under the same key of a table. The new one may have another number.
+/// The old and new record under one table key. Their record numbers may differ.
 type Step = (Option<RecordKey>, Option<(RecordKey, Record)>);
 
-/// Turns each step into its changes: one, or a removal and an addition if the number has changed.
+/// Converts each difference into one change, or into a removal and an addition if the record number changed.
 fn changes(steps: Each<'_, Step>) -> Each<'_, Change> {
     Box::new(steps.flat_map(|(old, new)| {
         let is_same = old.is_some() && old == new.as_ref().map(|(key, _)| *key);

@@ -18,7 +18,7 @@ fn writes_of_secrets_change_nothing_about_access_and_bootstrap_does() {
     assert!(node.state.grants_the_same_as(&before));
 }
 
-/// A loaded state cannot know whether access has changed, and takes that for a change.
+/// A reloaded state cannot know whether access changed, so it assumes that it did.
 #[test]
 fn a_state_that_was_loaded_has_other_access_than_one_that_it_was_not_made_of() {
     let node = Node::new();

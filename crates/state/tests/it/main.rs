@@ -1,4 +1,4 @@
-//! The promises of `state`, tested through its public interface only.
+//! Integration tests for `state`. They use only its public API.
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 mod access_changes;

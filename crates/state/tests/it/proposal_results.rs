@@ -1,4 +1,5 @@
-//! Proposals: applied once, remembered for a while, refused when their memory is gone.
+//! Proposal deduplication: a proposal is applied once, its result is retained for a while, and later retries are
+//! rejected.
 
 use state::{Applied, Command, Forget, Proposal, Refusal};
 use types::{ProposalId, Timestamp, limits};
@@ -17,7 +18,7 @@ fn a_proposal_that_comes_twice_is_applied_once() {
     let first = written(&node.apply(put.clone()));
     node.put("a", "3", "v3", "AWSCURRENT").unwrap();
     let after = node.secret("a").clone();
-    // The answer of then, not of now: the version is AWSPREVIOUS today.
+    // The retry returns the original result, even though the version is now AWSPREVIOUS.
     assert_eq!(written(&node.apply(put)), first);
     assert_eq!(*node.secret("a"), after);
 }
@@ -28,7 +29,7 @@ fn a_refusal_is_remembered_too() {
     let create = node.proposal(Command::CreateSecret(node.create_command("a", "1", Some("v"))));
     let early = Proposal { decided_at: 0, ..create };
     assert_eq!(node.apply(early.clone()), Err(Refusal::Conflict));
-    // The proposer has moved on, so the late copy must not be applied now, even if it claims to be new.
+    // The proposer has moved on, so the late duplicate must not be applied even if it claims a fresh decision.
     let late = Proposal { decided_at: node.index, ..early };
     assert_eq!(node.apply(late), Err(Refusal::Conflict));
     assert_eq!(node.state.secret_count(), 0);
@@ -97,7 +98,7 @@ fn the_memory_is_bounded_by_count() {
     assert_eq!(node.state.proposals().forgotten_through(), node.index - remembered);
 }
 
-/// No later command pushes them out of an idle cluster.
+/// In an idle cluster, no later command evicts the results.
 #[test]
 fn results_end_by_a_command_and_no_retry_is_applied_afterwards() {
     let mut node = Node::at_newest_level();
@@ -115,7 +116,7 @@ fn results_end_by_a_command_and_no_retry_is_applied_afterwards() {
     assert_eq!(node.state.proposals().forgotten_through(), deleted_at);
     assert_eq!(node.state.proposals().len(), 21);
     assert_eq!(node.apply(create), Err(Refusal::Forgotten));
-    // The command itself leaves a result.
+    // The `Forget` command leaves a result of its own.
     let last = node.index;
     node.run(Command::Forget(Forget { results_through: last })).unwrap();
     assert_eq!(node.state.proposals().len(), 1);

@@ -26,7 +26,7 @@ use crate::support::node::{
 };
 
 const REGIONS: [&str; 2] = ["eu-west-1", "us-east-1"];
-/// The regions of replicas: one of them has secrets of its own.
+/// Replica regions. They overlap with regions that have secrets of their own.
 const REPLICA_REGIONS: [&str; 3] = ["eu-west-1", "us-east-1", "us-west-2"];
 const NAMES: [&str; 3] = ["a", "b", "prod/c"];
 const VALUES: [&str; 3] = ["x", "y", "z"];
@@ -45,7 +45,7 @@ const LABELS: [&str; 5] = ["AWSCURRENT", "AWSPENDING", "AWSPREVIOUS", "one", "tw
 const TEXTS: [&str; 3] = ["", "p", "q"];
 const TAG_KEYS: [&str; 4] = ["e", "f", "g", "h"];
 
-/// One step of a sequence. The things that it refers to are looked up in the state of that moment.
+/// One step of a sequence. Its operands are resolved against the state when it runs.
 #[derive(Clone, Debug)]
 enum Step {
     Create {
@@ -87,17 +87,17 @@ enum Step {
         secret: (&'static str, &'static str),
         keys: Vec<&'static str>,
     },
-    /// A value that nothing here comes up to, or one outside of the bounds.
+    /// Sets a quota to a value that the test never reaches, or to one that is out of bounds.
     Quota {
         quota: Quota,
         value: usize,
     },
-    /// A policy, or the end of it.
+    /// Sets or deletes a resource policy.
     Policy {
         secret: (&'static str, &'static str),
         text: Option<&'static str>,
     },
-    /// A rotation, or only its configuration.
+    /// Starts a rotation or only configures it.
     Rotate {
         secret: (&'static str, &'static str),
         token: u8,
@@ -105,17 +105,17 @@ enum Step {
         days: Option<u32>,
         immediately: bool,
     },
-    /// A change of a rotation, with the version that has AWSPENDING or with another.
+    /// Updates a rotation job, using the AWSPENDING version or another one.
     Progress {
         secret: (&'static str, &'static str),
         token: Option<u8>,
         change: RotationChange,
     },
-    /// The end of rotations.
+    /// Cancels rotation.
     Cancel {
         secret: (&'static str, &'static str),
     },
-    /// Replicas of a secret in other regions, or the end of them.
+    /// Adds or removes replicas.
     Replicate {
         secret: (&'static str, &'static str),
         regions: Vec<&'static str>,
@@ -125,34 +125,34 @@ enum Step {
         secret: (&'static str, &'static str),
         regions: Vec<&'static str>,
     },
-    /// The promotion of a replica.
+    /// Promotes a replica.
     Promote {
         secret: (&'static str, &'static str),
     },
-    /// Reads of a day that is so many before or after the leader's, each of the version at that place.
+    /// Records reads dated `days` from the leader's clock. Each read selects a version by index.
     Touch {
         days: i64,
         reads: Vec<((&'static str, &'static str), prop::sample::Index)>,
     },
-    /// All secrets, at a time that is so many days from the leader's.
+    /// Purges all secrets at a time `days` from the leader's clock.
     Purge {
         days: i64,
     },
-    /// The end of results that are that many entries old.
+    /// Expires results that are this many log entries old.
     Forget(u64),
-    /// An envelope of before comes again.
+    /// Replays an earlier envelope.
     Retry(prop::sample::Index),
-    /// The stamps of the leader from here on; it may go back.
+    /// Adjusts the leader's clock, possibly backwards.
     Clock(i64),
-    /// The next decisions are made that many entries behind.
+    /// Makes subsequent decisions this many log entries behind.
     Lag(u64),
-    /// The incremental checkpoint.
+    /// Takes an incremental checkpoint.
     Checkpoint,
 }
 
 type Value = (&'static str, bool);
 
-/// The version that a label is said to be on.
+/// The version that the caller claims has the label.
 #[derive(Clone, Copy, Debug)]
 enum From {
     Nothing,
@@ -245,7 +245,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Two nodes with one log, a store with incremental checkpoints, and what each proposal was answered.
+/// Two nodes that share a log, a store of incremental checkpoints, and the outcome of each proposal.
 struct World {
     one: State,
     two: State,
@@ -254,7 +254,7 @@ struct World {
     lag: u64,
     sent: Vec<Envelope>,
     answers: BTreeMap<ProposalId, Outcome>,
-    /// The index of the last change of each policy.
+    /// The log index of the last change to each policy.
     policies: BTreeMap<SecretArn, u64>,
     checkpoint: State,
     store: Records,
@@ -441,7 +441,7 @@ impl World {
     fn touch(&mut self, days: i64, reads: &[((&str, &str), prop::sample::Index)]) {
         let read = |(secret, at): &((&str, &str), prop::sample::Index)| {
             let secret = self.one.secret_by_arn(&self.target(*secret))?;
-            // One more than there are: a version that is gone.
+            // An index past the end stands for a deleted version.
             let part = secret.versions.get(at.index(secret.versions.len() + 1)).map_or(99, |entry| entry.version.part);
             Some(Access { secret: secret.uid, part })
         };
@@ -453,7 +453,7 @@ impl World {
     fn purge(&mut self, days: i64) {
         let secrets = self.one.namespaces().flat_map(|(_, index)| index.by_creation.clone()).collect();
         let not_after = self.days_from_now(days);
-        // The leader may be the one that is behind.
+        // The leader's clock may be the one that is behind.
         let stamped = self.days_from_now(days / 2);
         let envelope = self.envelope(Command::Purge(Purge { secrets, not_after }));
         let ends = |state: &State| {
@@ -476,7 +476,7 @@ impl World {
         sealed(text, if binary { ValueKind::Binary } else { ValueKind::String }, self.index)
     }
 
-    /// The ARN of the secret, or one that nothing has.
+    /// Returns the secret's ARN, or an unused ARN if it does not exist.
     fn target(&self, secret: (&str, &str)) -> SecretArn {
         let (namespace, name) = names(secret);
         let found = self.one.secret_named(&namespace, &name).map(|secret| secret.arn.clone());
@@ -505,7 +505,8 @@ impl World {
         self.sent.push(envelope);
     }
 
-    /// A proposal has one answer for ever, or none any more; only the first time changes a secret.
+    /// Checks that a proposal always has the same outcome until its result expires, and that only the first attempt
+    /// changes a secret.
     fn check_answer(&mut self, before: &State, proposal: &Proposal, outcome: &Outcome) {
         let known = self.answers.get(&proposal.id);
         if *outcome == Err(Refusal::Forgotten) {
@@ -533,7 +534,7 @@ impl World {
         }
     }
 
-    /// Checks the result of a write with a token against the state before it.
+    /// Checks the result of a write with a token against the previous state.
     fn check_write(
         &self,
         before: &State,
@@ -562,7 +563,7 @@ impl World {
         }
     }
 
-    /// A move that succeeds puts the label where it was asked for, and was told where it stood.
+    /// Checks that a successful move named the label's previous version and attached the label to the requested one.
     fn check_stage(&self, before: &State, outcome: &Outcome, update: &UpdateSecretVersionStage) {
         if outcome.is_err() {
             return;
@@ -585,7 +586,7 @@ impl World {
         }
     }
 
-    /// Checks that only its own commands configure a rotation, and that it ends where it has to.
+    /// Checks that only rotation commands change the rotation configuration, and that rotations end when they must.
     fn check_rotation(&self, before: &State, proposal: &Proposal, outcome: &Outcome) {
         let Some(old) = proposal.command.target().and_then(|target| before.secret_by_arn(target)) else { return };
         let Some(new) = self.one.secret_by_arn(&old.arn) else { return };
@@ -598,7 +599,7 @@ impl World {
                 rotation.enabled && command.function.as_ref().is_none_or(|function| *function == rotation.function)
             );
             assert!(command.rules.is_none() || command.rules == rotation.rules);
-            // One that was cancelled goes on.
+            // A cancelled rotation resumes.
             let left = old.rotating().filter(|_| old.rotation.as_deref().is_some_and(|rotation| !rotation.enabled));
             assert_eq!(old.rotating(), left);
             assert_eq!(new.rotating(), left.or_else(|| Some(&command.token).filter(|_| command.immediately)));
@@ -626,7 +627,7 @@ impl World {
         }
     }
 
-    /// A secret that lives on keeps its values, and a change of it has a later date.
+    /// Checks that surviving secrets keep their values, and that every change advances the last-changed date.
     fn check_secrets(&self, before: &State) {
         for (_, index) in before.namespaces() {
             for uid in &index.by_creation {
@@ -643,7 +644,7 @@ impl World {
                         continue;
                     };
                     let filled = entry.version.value.is_none().then(|| kept.version.value.clone()).flatten();
-                    // The writer of the first value is the author, and the first level keeps no authors.
+                    // The author is the writer of the first value. Level 1 does not store authors.
                     let may_have_other_author = filled.is_some() || self.one.level() == Level::FIRST;
                     let expected = Version {
                         author: if may_have_other_author { &kept.version } else { &entry.version }.author.clone(),
@@ -663,7 +664,7 @@ impl World {
         }
     }
 
-    /// Nothing but its own commands changes a policy, and nothing that was decided before a change is carried out.
+    /// Checks that only policy commands change a policy, and that commands decided before a change are not applied.
     fn check_policies(&mut self, before: &State, proposal: &Proposal, outcome: &Outcome) {
         let fresh = !known_or_forgotten(known_before(before, proposal), outcome);
         let target = proposal.command.target();
@@ -695,13 +696,13 @@ impl World {
         write(&mut self.store, self.one.changes_since(&self.checkpoint).collect());
         assert_eq!(self.store, records_of(&self.one));
         self.checkpoint = self.one.clone();
-        // From here on the second node is one that was restarted from its checkpoint.
+        // From here on, the second node runs as if it had restarted from its checkpoint.
         self.two = rebuilt(self.store.clone()).expect("a checkpoint can be loaded");
         assert_eq!(self.one, self.two);
     }
 }
 
-/// The secret without the dates of its reads.
+/// Returns the secret without its last-accessed dates.
 fn unread(secret: &Secret) -> Secret {
     let versions = secret.versions.iter().map(|entry| VersionEntry::new(entry.version.clone(), None)).collect();
     Secret { last_accessed: None, versions, ..secret.clone() }
@@ -739,7 +740,7 @@ fn written_version(outcome: &Outcome) -> Option<&VersionId> {
     }
 }
 
-/// Everything but time and the memory of proposals.
+/// Returns all records except log time and proposal results.
 fn secrets(state: &State) -> Vec<(state::RecordKey, state::Record)> {
     let is_secret = |(key, _): &(state::RecordKey, _)| {
         use state::RecordKind::{ResourcePolicy, Secret, Version};

@@ -1,4 +1,4 @@
-//! A state is the set of its records, no more and no less.
+//! State records: a state is fully described by its records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::support::node::{HOUR_MS, Node, token};
 
 pub(crate) type Records = BTreeMap<RecordKey, Record>;
 
-/// The records as a store would hold them; their order is that of the keys.
+/// Returns the records as a store would hold them, in key order.
 #[track_caller]
 pub(crate) fn records_of(state: &State) -> Records {
     let records: Vec<_> = state.records().collect();
@@ -30,7 +30,7 @@ pub(crate) fn rebuilt(records: impl IntoIterator<Item = (RecordKey, Record)>) ->
     builder.finish()
 }
 
-/// The state with some of its records changed.
+/// Rebuilds the state after applying `edit` to each record.
 pub(crate) fn edited(state: &State, edit: impl Fn(RecordKey, &mut Record)) -> Result<State, UnexpectedRecord> {
     rebuilt(state.records().map(|(key, mut record)| {
         edit(key, &mut record);
@@ -38,7 +38,8 @@ pub(crate) fn edited(state: &State, edit: impl Fn(RecordKey, &mut Record)) -> Re
     }))
 }
 
-/// Writes the changes into a store; each key is written at most once, and is there before or not as its change says.
+/// Applies changes to a store. Asserts that each key is written at most once, and that its prior existence matches the
+/// kind of change.
 #[track_caller]
 pub(crate) fn write(records: &mut Records, changes: Vec<Change>) {
     let mut written = BTreeSet::new();
@@ -170,7 +171,7 @@ fn changes_name_only_what_differs() {
         })
         .collect();
     kinds.sort();
-    // Log time stood still, and the older versions are as they were.
+    // Log time did not advance, and the older versions are unchanged.
     assert_eq!(kinds, [RecordKind::Secret, RecordKind::Version, RecordKind::Proposal]);
 }
 
@@ -215,7 +216,7 @@ fn a_state_that_was_put_together_holds_each_version_id_and_region_once() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.create("b", "1", Some("v")).unwrap();
-    // As they come from a disk: every text by itself.
+    // As when read from disk, each string is a separate allocation.
     let state = edited(&node.state, |_, record| {
         let Record::Secret(record) = record else { return };
         let secret = Arc::make_mut(&mut record.secret);

@@ -1,4 +1,4 @@
-//! Foundings: the life that begins with a saved state, and the secrets of an earlier one.
+//! Restore: starting a new epoch from a backup, and point-in-time restore of secrets.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::support::node::{HOUR_MS, Node, START, token};
 
 const DAY_MS: u64 = 24 * HOUR_MS;
 const A_LIFE: u64 = 1 << 40;
-/// The number of a key that gets another material.
+/// The number of the key that is rotated.
 const ROTATED: u8 = 3;
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:rotate";
 
@@ -34,7 +34,7 @@ fn found(lineage: u8) -> Found {
     }
 }
 
-/// A node that begins with a state that was founded.
+/// Returns a node that starts from a restored state.
 #[track_caller]
 fn begun(state: State, now: Timestamp) -> Node {
     assert_eq!(state.invariants(), Ok(()));
@@ -128,7 +128,7 @@ fn nothing_due_goes_and_no_rotation_begins_before_the_cluster_resumes() {
     assert!(Node::new().run(Command::Resume(Resume { epoch: 1 })).is_err());
 }
 
-/// A node whose history goes on after a state was saved: keys and users end, a secret is deleted.
+/// Returns a saved state, and the node after it has revoked keys, removed users and deleted a secret.
 fn saved_and_gone_on() -> (State, Node) {
     let mut node = Node::new();
     let (destroyed, rotated) = (node.create_key(2), node.create_key(ROTATED));
@@ -191,13 +191,13 @@ fn what_has_ended_stays_ended_when_the_secrets_go_back() {
         let found = node.state.resource_policy(node.secret(secret)).unwrap();
         assert_eq!(**found, *policy(expected), "{secret}");
     }
-    // Values of then are under the material of then.
+    // Restored values are encrypted under the older key material.
     let rewrap = |state: &State| state.rewrap_job(state.encryption_key(&id_of(ROTATED)).unwrap()).unwrap().clone();
     assert!(rewrap(&now.state).finished.is_some());
     assert_eq!((rewrap(&node.state).material, rewrap(&node.state).finished), (2, None));
 }
 
-/// Begins a rotation of a secret, which fails.
+/// Starts a rotation and makes it fail.
 fn fail_to_rotate(node: &mut Node, secret: &str, version: &str) {
     let (target, token) = (node.secret(secret).arn.clone(), token(version));
     let (function, immediately) = (Some(FUNCTION.into()), false);

@@ -1,7 +1,8 @@
-//! Increments: backups that have only the records which differ from a full backup.
+//! Incremental backups, which contain only the records that differ from a full backup.
 //!
-//! Each increment has all changes since its full backup, and not only those since the increment before. So a state
-//! takes two files at most, and a file that is lost or damaged spoils no later increment.
+//! An incremental backup is cumulative: it has all changes since its full backup, not just those since the previous
+//! incremental one. A restore therefore needs at most two files, and losing or damaging one incremental backup does not
+//! affect later ones.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,22 +10,20 @@ use std::ops::ControlFlow;
 
 use state::{Change, Record, RecordKey, State};
 
-/// Records that differ from a full backup; `None` for one that is gone.
+/// Records that differ from a full backup. `None` marks a deleted record.
 pub(super) type Changes = BTreeMap<RecordKey, Option<Record>>;
 
-/// The state of a full backup, which increments are made against. It shares its memory with later states, as far as
-/// they are equal.
+/// The state of a full backup, used as the base for incremental backups. It shares unchanged memory with later states.
 #[derive(Clone)]
 pub struct FullBackup {
-    /// The log index of the state.
+    /// Log index of the state.
     pub index: u64,
-    /// The state.
     pub state: State,
 }
 
 impl FullBackup {
-    /// Tells whether a later state can be saved as an increment. Both files must open with the same keys, and be
-    /// readable by the same releases.
+    /// Returns whether `later` can be saved as an incremental backup on top of this one. Both files must decrypt with
+    /// the same keys and be readable by the same releases.
     pub fn can_be_followed_by(&self, later: &State) -> bool {
         later.keyring() == self.state.keyring() && later.level() == self.state.level()
     }
@@ -44,21 +43,21 @@ impl fmt::Debug for FullBackup {
     }
 }
 
-/// Shows the records of a full backup as an increment has changed them, in the order of their keys.
+/// Applies an incremental backup's changes to the records of a full backup and emits the result in key order.
 pub(super) struct Merge<F> {
     pub(super) changes: Changes,
     pub(super) each: F,
 }
 
 impl<F: FnMut(RecordKey, Record) -> ControlFlow<()>> Merge<F> {
-    /// Takes the next record of the full backup.
+    /// Processes the next record of the full backup.
     pub(super) fn take(&mut self, key: RecordKey, record: Record) -> ControlFlow<()> {
         self.show_changes(|changed| changed < key)?;
-        // A changed record is left out here; the next call shows its new form.
+        // Skip a changed record. The next call emits its new version.
         if self.changes.contains_key(&key) { ControlFlow::Continue(()) } else { (self.each)(key, record) }
     }
 
-    /// Shows the changes behind the last record of the full backup.
+    /// Emits the changes that sort after the last record of the full backup.
     pub(super) fn finish(mut self) -> ControlFlow<()> {
         self.show_changes(|_| true)
     }

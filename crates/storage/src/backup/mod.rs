@@ -1,28 +1,29 @@
-//! Backups: a whole state in one file, which opens with what opened the cluster on that day.
+//! The backup file format. A backup holds a complete state and is decrypted with the unseal keys that were valid when
+//! it was taken.
 //!
 //! ```text
 //! "CBACKUP\n" | version u16 = 1 | length u32 | header | length u32 | proof
 //! | (length u32 | chunk)*
-//! | 0 u32 | number of the bytes before this one u64 | SHA-256 of all before it
+//! | 0 u32 | number of preceding bytes u64 | SHA-256 of all preceding bytes
 //! ```
 //!
-//! Integers are big-endian. The *header* is a `BackupHeader` of `storage.proto`, in the clear. It says which state of
-//! which cluster this is, and has the keyring with its own wraps of the root key. All else is sealed under the newest
-//! term of that keyring:
+//! Integers are big-endian. The *header* is a plaintext `BackupHeader` from `storage.proto`. It identifies the cluster
+//! and the state, and contains the keyring with its wraps of the root key. Everything else is encrypted under the
+//! newest barrier key term of that keyring:
 //!
-//! * The *proof* is a barrier record of kind [`SealedKind::BackupProof`]. Its key is the header without the keyring, so
-//!   a changed header does not pass. Its content is the id of the snapshot, so that no chunks of another backup can
-//!   follow.
-//! * The *chunks* are those of a snapshot (`snapshot/mod.rs`): names, numbers and sizes stand there.
+//! * The *proof* is a barrier record of kind [`SealedKind::BackupProof`]. Its record key is the header without the
+//!   keyring, so a modified header fails authentication. Its content is the snapshot ID, so chunks from another backup
+//!   cannot be substituted.
+//! * The *chunks* are snapshot chunks. They contain all names, counts and sizes.
 //!
-//! A keyring can be exchanged for another one that holds the same terms; nothing else of the file changes by that.
-//! Formats of records stay readable for good, so every later release opens a backup.
+//! The keyring can be replaced by another one that holds the same terms without changing the rest of the file. Record
+//! formats stay readable permanently, so every later release can read a backup.
 //!
-//! An *increment* has the same form. Its header names a full backup, and its chunks have the records that differ from
-//! that one (`increment.rs`).
+//! An *incremental backup* has the same format. Its header identifies a full backup, and its chunks contain the records
+//! that differ from it.
 //!
-//! [`BackupWriter`] makes the pieces of a file, [`BackupReader`] takes a file apart. Of a full backup they hold
-//! one chunk at a time, of an increment all changes.
+//! [`BackupWriter`] produces a file piece by piece, and [`BackupReader`] parses one. They hold one chunk at a time in
+//! memory for a full backup, and all changes for an incremental one.
 
 mod error;
 #[cfg(any(test, fuzzing))]
@@ -51,56 +52,55 @@ use crate::snapshot::ID_BYTES;
 
 const MAGIC: &[u8; 8] = b"CBACKUP\n";
 const VERSION: u16 = 1;
-/// Bytes of a header: a keyring file, and some more.
+/// Maximum header size: a keyring file plus a few fields.
 const HEADER_BYTES: usize = 2 << 20;
-/// Bytes of a proof.
+/// Maximum proof size.
 const PROOF_BYTES: usize = 256;
-/// Bytes of the end of a file: a length of 0, the number of bytes, and the hash.
+/// Size of the trailer: a zero length, the byte count and the hash.
 pub const BACKUP_END_BYTES: usize = 4 + 8 + 32;
-/// The levels that a backup may have. None is ever too old.
+/// The levels that a backup can have. No backup is ever too old to read.
 const READABLE: Levels = Levels { oldest: Level::FIRST, newest: Level::NEWEST };
 
-/// The clear part of a backup.
+/// The plaintext header of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupHeader {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// The life of the cluster that the state is of.
+    /// The cluster epoch that the state belongs to.
     pub founding: Founding,
-    /// The level of the state.
     pub level: Level,
-    /// The log index of the state.
+    /// Log index of the state.
     pub index: u64,
-    /// For an increment, the log index of its full backup.
+    /// For an incremental backup, the log index of its full backup.
     pub since: Option<u64>,
-    /// Time when the backup was begun, by the clock of the node that made it.
+    /// When the backup started, by the clock of the node that took it.
     pub at: Timestamp,
-    /// The barrier terms, with the wraps of that day.
+    /// The barrier key terms, with the root key wraps that existed when the backup was taken.
     pub keyring: Keyring,
 }
 
-/// One life of a cluster. Another one begins when the cluster is founded anew from a backup or from a survivor.
+/// Identifies one epoch of a cluster. A new epoch starts when the cluster is bootstrapped again from a backup or a
+/// surviving node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Founding {
-    /// 1 for the first one, and one more for each that follows.
+    /// Starts at 1 and increases by one with each new epoch.
     pub epoch: u64,
-    /// The id that tells two lives of one epoch apart.
+    /// Distinguishes two clusters that reached the same epoch number independently.
     pub lineage: [u8; 16],
 }
 
 impl Founding {
-    /// The life that a state is of.
+    /// Returns the epoch that `state` belongs to.
     pub fn of(state: &State, cluster: ClusterId) -> Self {
         Self { epoch: state.epoch(), lineage: state.lineage().map_or(cluster.0, |lineage| lineage.0) }
     }
 }
 
-/// Length and hash of a backup, by which a copy is known to be whole.
+/// The length and hash of a backup file, used to verify that a copy is intact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackupSum {
-    /// Bytes of the file.
+    /// File size in bytes.
     pub bytes: u64,
-    /// SHA-256 of all of them but the last 32, which it is itself.
+    /// SHA-256 of the file except for its last 32 bytes, which store this hash.
     pub sha256: [u8; 32],
 }
 
@@ -123,13 +123,13 @@ impl BackupHeader {
         self.to_schema(self.keyring.encode()).encode_to_vec()
     }
 
-    /// The part of the header that the proof covers.
+    /// Encodes the part of the header that the proof authenticates.
     fn covered(&self) -> Vec<u8> {
         self.to_schema(Vec::new()).encode_to_vec()
     }
 
     fn decode(bytes: Bytes) -> Result<Self, BackupError> {
-        // The level before anything else: the rest may have parts that this program does not know.
+        // Check the level first: a newer header may have fields that this release does not know.
         if let Ok(header) = pb::BackupHeader::decode(bytes.clone()) {
             let level = Level::from_schema(header.level, "BackupHeader.level").map_err(BackupError::Header)?;
             READABLE.must_have(level).map_err(BackupError::Level)?;
@@ -155,19 +155,19 @@ impl BackupHeader {
         })
     }
 
-    /// Seals the proof of the header for the snapshot with that id.
+    /// Creates the proof that binds this header to the given snapshot ID.
     fn prove(&self, barrier: &Barrier, snapshot: &[u8; ID_BYTES]) -> Vec<u8> {
         barrier.seal(SealedKind::BackupProof, &self.covered(), snapshot)
     }
 
-    /// Opens the proof of the header, and answers the id of the snapshot.
+    /// Verifies the header's proof and returns the snapshot ID.
     fn proven(&self, barrier: &Barrier, proof: &[u8]) -> Result<[u8; ID_BYTES], BackupError> {
         let snapshot = barrier.open(SealedKind::BackupProof, &self.covered(), proof).map_err(BackupError::Proof)?;
         snapshot.as_slice().try_into().map_err(|_| BackupError::Proof(OpenError::Malformed))
     }
 }
 
-/// The pieces of a file, counted and hashed as they are written or read.
+/// The running length and hash of a file that is being written or read.
 #[derive(Clone, Default)]
 struct Tally {
     bytes: u64,
@@ -180,7 +180,7 @@ impl Tally {
         self.hash.update(piece);
     }
 
-    /// Bytes with their length in front.
+    /// Returns `bytes` with a length prefix, and adds the result to the checksum.
     fn framed(&mut self, bytes: &[u8]) -> Vec<u8> {
         let length = u32::try_from(bytes.len()).expect("headers and chunks have less than 4 GiB");
         let mut piece = Vec::with_capacity(4 + bytes.len());
@@ -190,7 +190,7 @@ impl Tally {
         piece
     }
 
-    /// The beginning of a file.
+    /// Returns everything before the first chunk, and adds it to the checksum.
     fn front(&mut self, header: &BackupHeader, proof: &[u8]) -> Vec<u8> {
         let mut front = [MAGIC.as_slice(), &VERSION.to_be_bytes()].concat();
         self.add(&front);
@@ -199,7 +199,7 @@ impl Tally {
         front
     }
 
-    /// The end of a file.
+    /// Returns the trailer, and adds all of it except the hash to the checksum.
     fn end(&mut self) -> Vec<u8> {
         let mut end = vec![0; 4];
         end.extend_from_slice(&(self.bytes + 4).to_be_bytes());
@@ -208,13 +208,14 @@ impl Tally {
         end
     }
 
-    /// The sum of a file of which the hash at the end alone is missing.
+    /// Returns the final length and hash, assuming that only the trailing hash has yet to be added.
     fn sum(&self) -> BackupSum {
         BackupSum { bytes: self.bytes + 32, sha256: self.hash.clone().finalize().into() }
     }
 }
 
-/// Returns whether a file of that length that ends so was written to its end. Nothing is known of the rest by that.
+/// Returns whether `end` is a valid trailer for a file of `length` bytes. This shows that the file was written
+/// completely, but does not verify its contents.
 pub fn ends_like_a_backup(length: u64, end: &[u8; BACKUP_END_BYTES]) -> bool {
     let (mark, rest) = end.split_at(4);
     let before = rest.first_chunk().copied().map(u64::from_be_bytes);

@@ -1,4 +1,4 @@
-//! A backup taken apart, piece by piece.
+//! Streaming reader for backup files.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Read};
@@ -13,28 +13,27 @@ use super::incremental::{Changes, Merge};
 use super::{BackupError, BackupHeader, BackupSum, HEADER_BYTES, MAGIC, PROOF_BYTES, READABLE, Tally, VERSION};
 use crate::snapshot::{Checked, Received, SnapshotCheck, SnapshotError};
 
-/// Reads a backup from its beginning to its end, with one chunk in memory. An increment is held in memory whole while
-/// its full backup is read.
+/// Reads a backup sequentially, with one chunk in memory at a time. An incremental backup is held in memory entirely
+/// while its full backup is read.
 ///
 /// # Correctness
-/// Nothing of the file is known to be as it was written before [`Self::next_chunk`] has answered that there is no
-/// further chunk. And only a barrier tells who has written it: see [`Self::check`] and [`Self::receive`].
+/// The file's integrity is unverified until [`Self::next_chunk`] returns `None`. Authenticating it requires an
+/// encryption barrier: see [`Self::check`] and [`Self::receive`].
 pub struct BackupReader<R> {
     source: R,
     header: BackupHeader,
     pub(super) proof: Vec<u8>,
     tally: Tally,
     has_ended: bool,
-    /// The full backup of an increment, once it is given.
+    /// The full backup that an incremental one is based on, once it has been attached.
     full: Option<Box<Self>>,
 }
 
-/// A backup of which every byte was looked at.
+/// The result of verifying every byte of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedBackup {
-    /// Length and hash of the file.
     pub sum: BackupSum,
-    /// The records in the file.
+    /// Summary of the records in the file.
     pub content: Checked,
 }
 
@@ -42,7 +41,7 @@ impl<R: Read> BackupReader<R> {
     /// Reads the header.
     ///
     /// # Errors
-    /// [`BackupError`] for a file that does not begin like a backup.
+    /// [`BackupError`] if the file does not start with a valid backup header.
     pub fn begin(mut source: R) -> Result<Self, BackupError> {
         let mut tally = Tally::default();
         let mut magic = [0; MAGIC.len()];
@@ -62,10 +61,10 @@ impl<R: Read> BackupReader<R> {
         Ok(Self { source, header, proof, tally, has_ended: false, full: None })
     }
 
-    /// Gives an increment its full backup, so that both are read as one.
+    /// Attaches the full backup to an incremental one, so that both are read as one state.
     ///
     /// # Errors
-    /// [`BackupError::NeedsFull`] for another backup than the one that the header names.
+    /// [`BackupError::NeedsFull`] if `full` is not the backup that the header refers to.
     pub fn with_full(self, full: Self) -> Result<Self, BackupError> {
         let (own, other) = (&self.header, &full.header);
         let is_of_same_life = (own.cluster, own.founding) == (other.cluster, other.founding);
@@ -75,15 +74,14 @@ impl<R: Read> BackupReader<R> {
         Ok(Self { full: Some(Box::new(full)), ..self })
     }
 
-    /// The clear part of the backup.
     pub const fn header(&self) -> &BackupHeader {
         &self.header
     }
 
-    /// The next sealed chunk; `None` once the end has come and agrees with all that was read.
+    /// Returns the next encrypted chunk, or `None` once the trailer has been read and verified.
     ///
     /// # Errors
-    /// [`BackupError`] for a file that is cut or damaged.
+    /// [`BackupError`] if the file is truncated or damaged.
     pub fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, BackupError> {
         if self.has_ended {
             return Ok(None);
@@ -101,7 +99,7 @@ impl<R: Read> BackupReader<R> {
         let (before, mut told) = (self.tally.bytes, [0; 8]);
         read(&mut self.source, &mut self.tally, &mut told)?;
         let (expected, mut found) = (self.tally.sum().sha256, [0; 32]);
-        // The hash is no part of itself.
+        // The hash does not cover itself.
         read(&mut self.source, &mut self.tally.clone(), &mut found)?;
         if u64::from_be_bytes(told) != before || found != expected {
             return Err(BackupError::Damaged);
@@ -113,32 +111,28 @@ impl<R: Read> BackupReader<R> {
         }
     }
 
-    /// Reads to the end without opening anything, the full backup too if it was given. Answers length and hash of the
-    /// file.
+    /// Reads the rest of the file, and the full backup if one is attached, without decrypting. Returns this file's
+    /// length and hash.
     ///
     /// # Errors
-    /// [`BackupError`] for a file that is cut or damaged.
+    /// [`BackupError`] if a file is truncated or damaged.
     pub fn finish(mut self) -> Result<BackupSum, BackupError> {
         while self.next_chunk()?.is_some() {}
         self.full.take().map(|full| full.finish()).transpose()?;
         Ok(self.tally.sum())
     }
 
-    /// Opens and decodes everything in this one file, and compares the digest. It takes the memory of one chunk.
-    ///
-    /// # Errors
-    /// [`BackupError`] names the fault.
+    /// Decrypts and decodes every record in this file alone and verifies the digest. Needs memory for one chunk.
     pub fn check(self, barrier: &Arc<Barrier>) -> Result<CheckedBackup, BackupError> {
         let checked = self.visit_file(barrier, |_, _| ControlFlow::Continue(()))?;
-        // Nothing has broken off.
+        // The callback never breaks, so this is always `Some`.
         checked.ok_or(BackupError::Damaged)
     }
 
-    /// Shows the records of the state in the order of their keys until one call breaks off, and answers `None` then.
-    /// Only the cluster can have written a record that is shown, whatever the rest of the file is.
+    /// Calls `each` for the state's records in key order. Returns `None` if `each` breaks early.
     ///
-    /// # Errors
-    /// [`BackupError`] names the fault.
+    /// Every record passed to `each` is authenticated as written by the cluster, even if the rest of the file is
+    /// invalid.
     pub fn visit(
         mut self,
         barrier: &Arc<Barrier>,
@@ -181,10 +175,7 @@ impl<R: Read> BackupReader<R> {
         Ok(Some(CheckedBackup { sum: self.tally.sum(), content }))
     }
 
-    /// Builds the state.
-    ///
-    /// # Errors
-    /// [`BackupError`] names the fault.
+    /// Reads the backup and builds the state from it.
     pub fn receive(self, barrier: &Arc<Barrier>) -> Result<Received, BackupError> {
         let is_full = self.header.since.is_none();
         let (mut builder, mut built) = (StateBuilder::default(), Ok(()));
@@ -194,7 +185,7 @@ impl<R: Read> BackupReader<R> {
         })?;
         let state = built.and_then(|()| builder.finish()).map_err(SnapshotError::from)?;
         let content = checked.ok_or(BackupError::Damaged)?.content;
-        // The digest of an increment is that of its changes.
+        // The digest of an incremental backup covers only its changes.
         if is_full && crate::digest(&state) != content.digest {
             return Err(SnapshotError::OtherState.into());
         }
@@ -205,23 +196,25 @@ impl<R: Read> BackupReader<R> {
         if self.header.index == index { Ok(()) } else { Err(BackupError::Damaged) }
     }
 
-    /// The beginning of the file up to the first chunk, by which a node can tell whether its keyring opens the rest.
+    /// Returns everything before the first chunk. This is enough for a node to check whether its keyring can decrypt
+    /// the backup.
     pub fn front(&self) -> Vec<u8> {
         Tally::default().front(&self.header, &self.proof)
     }
 
-    /// Returns whether a barrier has sealed this backup.
+    /// Verifies that `barrier` encrypted this backup.
     ///
     /// # Errors
-    /// [`BackupError::Proof`].
+    /// [`BackupError::Proof`] if it did not.
     pub fn must_be_sealed_by(&self, barrier: &Barrier) -> Result<(), BackupError> {
         self.header.proven(barrier, &self.proof).map(drop)
     }
 
-    /// The pieces of the same backup with another keyring in its header, which must hold the terms of this one.
+    /// Returns a stream of the same backup with `keyring` in its header. The new keyring must hold all terms of the old
+    /// one.
     ///
     /// # Errors
-    /// [`BackupError::OtherKeyring`] and [`BackupError::Retired`].
+    /// [`BackupError::OtherKeyring`] or [`BackupError::Retired`].
     pub fn rewrapped(self, keyring: Keyring) -> Result<Rewrapped<R>, BackupError> {
         self.header.must_take(&keyring)?;
         let (header, mut tally) = (BackupHeader { keyring, ..self.header.clone() }, Tally::default());
@@ -231,10 +224,10 @@ impl<R: Read> BackupReader<R> {
 }
 
 impl BackupHeader {
-    /// Refuses a keyring that could not open the backup in the place of its own.
+    /// Checks that `keyring` can replace the backup's own keyring and still decrypt it.
     ///
     /// # Errors
-    /// [`BackupError::OtherKeyring`] and [`BackupError::Retired`].
+    /// [`BackupError::OtherKeyring`] or [`BackupError::Retired`].
     pub fn must_take(&self, keyring: &Keyring) -> Result<(), BackupError> {
         if keyring.cluster() != self.cluster {
             return Err(BackupError::OtherKeyring);
@@ -250,17 +243,17 @@ impl<R> fmt::Debug for BackupReader<R> {
     }
 }
 
-/// A backup on its way into another file, with another keyring. Each item is the next piece of that file.
+/// Streams a copy of a backup with a different keyring. Each item is the next piece of the new file.
 pub struct Rewrapped<R> {
     reader: BackupReader<R>,
-    /// Gone when it is given.
+    /// `None` once it has been yielded.
     front: Option<Vec<u8>>,
     tally: Tally,
     has_ended: bool,
 }
 
 impl<R> Rewrapped<R> {
-    /// Length and hash of the new file, once all pieces are made.
+    /// Returns the length and hash of the new file once all pieces have been yielded.
     pub fn written(&self) -> Option<BackupSum> {
         self.has_ended.then(|| self.tally.sum())
     }
@@ -298,7 +291,7 @@ fn read(source: &mut impl Read, tally: &mut Tally, into: &mut [u8]) -> Result<()
     Ok(())
 }
 
-/// Reads bytes with their length in front.
+/// Reads a length-prefixed section of at most `most` bytes.
 fn framed(source: &mut impl Read, tally: &mut Tally, most: usize) -> Result<Vec<u8>, BackupError> {
     let mut length = [0; 4];
     read(source, tally, &mut length)?;

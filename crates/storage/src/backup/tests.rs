@@ -36,7 +36,7 @@ impl Cluster {
         BackupWriter::begin(&self.unsealed.barrier, keyring, history.head(), &history.state, None, AT).unwrap()
     }
 
-    /// Goes on with so many commands, and makes an increment.
+    /// Applies `commands` more commands and takes an incremental backup.
     fn increment(&mut self, since: &FullBackup, commands: usize) -> Vec<u8> {
         self.history.run(commands);
         let (keyring, head, state) = (self.keyring.clone(), self.history.head(), &self.history.state);
@@ -51,7 +51,7 @@ impl Cluster {
         self.writer().collect::<Vec<_>>().concat()
     }
 
-    /// The barrier that somebody gets who has the file and the keyfile.
+    /// Returns the barrier obtained from only the backup file and the keyfile.
     fn opened(&self, backup: &[u8]) -> Arc<Barrier> {
         let reader = BackupReader::begin(backup).unwrap();
         Arc::new(reader.header().keyring.unseal(&[&self.keyfile]).unwrap().barrier)
@@ -117,7 +117,7 @@ fn an_increment_is_no_state_without_its_own_full_backup_whole() {
     assert!(matches!(both(&increment, cut).unwrap().receive(&barrier), Err(BackupError::Cut(_))));
     assert!(matches!(both(&increment, cut).unwrap().finish(), Err(BackupError::Cut(_))));
 
-    // A forger cannot pass it off as a full backup.
+    // An attacker cannot pass it off as a full backup.
     let reader = BackupReader::begin(&increment[..]).unwrap();
     let as_full = BackupHeader { since: None, ..reader.header().clone() };
     assert!(matches!(as_full.proven(&barrier, &reader.proof), Err(BackupError::Proof(_))));
@@ -156,7 +156,7 @@ fn every_cut_and_every_changed_byte_is_refused_without_a_key() {
     }
 }
 
-/// Writes length and hash anew at the end of a file, as a forger would.
+/// Appends a trailer with a recomputed length and hash, as an attacker would.
 fn with_new_end(content: &[u8]) -> Vec<u8> {
     let mut tally = Tally::default();
     tally.add(content);

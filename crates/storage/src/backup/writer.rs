@@ -1,4 +1,4 @@
-//! The pieces of a backup, made as they are asked for.
+//! Streaming writer for backup files.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,27 +11,26 @@ use super::{BackupError, BackupHeader, BackupSum, Founding, FullBackup, Tally};
 use crate::head::Head;
 use crate::snapshot::{Chunks, Entries, chunks_of, entries_of};
 
-/// A backup on its way into a file. Each item is the next piece of the file, and takes the work for one chunk.
+/// Produces a backup file lazily. Each item is the next piece of the file and takes at most one chunk's worth of work.
 pub struct BackupWriter {
     header: BackupHeader,
-    /// Gone when it is given.
+    /// `None` once it has been yielded.
     front: Option<Vec<u8>>,
-    /// Gone when the end is given.
+    /// `None` once the trailer has been yielded.
     chunks: Option<Chunks>,
     tally: Tally,
 }
 
 impl BackupWriter {
-    /// Begins the backup of a state: a full one, or an increment to the full backup in `since`.
+    /// Starts a backup of `state`: a full one, or an incremental one if `since` is given.
     ///
-    /// The keyring must be that of the state. The barrier may have a newer term meanwhile, which the backup does not
-    /// use.
+    /// `keyring` must be the state's keyring. The barrier may already have a newer term, which the backup does not use.
     ///
     /// # Errors
-    /// [`BackupError::OtherKeyring`] for a keyring of another cluster, or one that ends with a term which is not here.
+    /// [`BackupError::OtherKeyring`] if the keyring belongs to another cluster or the barrier lacks its newest term.
     ///
     /// # Panics
-    /// When the operating system has no randomness.
+    /// If the operating system's random number generator fails.
     pub fn begin(
         barrier: &Barrier,
         keyring: Keyring,
@@ -55,12 +54,11 @@ impl BackupWriter {
         Ok(Self { header, front: Some(front), chunks: Some(chunks), tally })
     }
 
-    /// The clear part of the backup.
     pub const fn header(&self) -> &BackupHeader {
         &self.header
     }
 
-    /// Length and hash of the file, once all pieces are made.
+    /// Returns the length and hash of the file once all pieces have been yielded.
     pub fn written(&self) -> Option<BackupSum> {
         self.chunks.is_none().then(|| self.tally.sum())
     }

@@ -1,4 +1,4 @@
-//! Checks that every [`StateStore`] must pass. A store that passes may replace the present one.
+//! Conformance suite for [`StateStore`] implementations. Any store that passes can replace the current one.
 
 use state::{
     Bootstrap, Command, CreateSecret, DeleteMode, DeleteSecret, Envelope, Level, Proposal, PutSecretValue, SealedValue,
@@ -13,22 +13,18 @@ use super::{Loaded, StateStore, StateStoreError};
 use crate::head::Head;
 use crate::log::LogId;
 
-/// A place where a store is opened again and again.
+/// A location where a store can be opened repeatedly.
 pub trait Place {
-    /// The store.
     type Store: StateStore;
 
-    /// Opens the store; an earlier one has been dropped.
-    ///
-    /// # Errors
-    /// As the store's own function.
+    /// Opens the store. Any previous instance has been dropped.
     fn open(&self) -> Result<(Self::Store, Option<Loaded>), StateStoreError>;
 }
 
-/// Runs all checks, each in a fresh place.
+/// Runs all checks, each with a fresh fixture.
 ///
 /// # Panics
-/// When the store does not do what it must.
+/// If the store violates its contract.
 pub fn check_all<P: Place>(fresh: impl Fn() -> P) {
     a_new_store_has_no_checkpoint(&fresh());
     a_checkpoint_is_there_after_reopening(&fresh());
@@ -128,10 +124,10 @@ fn expect_loaded(place: &impl Place, history: &History) {
     assert_eq!(crate::digest(&loaded.state), crate::digest(&history.state));
 }
 
-/// Milliseconds between two commands: results are forgotten by age, so records of them go.
+/// Time between commands. It is long enough for proposal results to expire, so that records get removed too.
 const STEP_MS: u64 = 20_000;
 
-/// A cluster's life: commands that are drawn from a seed, and the state that they lead to.
+/// A seeded pseudorandom sequence of commands and the state that they produce.
 #[derive(Clone)]
 pub(crate) struct History {
     pub(crate) state: State,
@@ -146,13 +142,13 @@ impl History {
         Self { state: State::default(), index: 0, seed, draws: seed, secrets: Vec::new() }
     }
 
-    /// The same past with another future.
+    /// Returns the same history with a different sequence of future commands.
     #[cfg(test)]
     pub(crate) fn with_other_draws(self) -> Self {
         Self { draws: !self.draws, ..self }
     }
 
-    /// Applies that many more commands; the state after them.
+    /// Applies `commands` more commands and returns the resulting state.
     pub(crate) fn run(&mut self, commands: usize) -> State {
         for _ in 0..commands {
             let command = if self.index == 0 { Command::Bootstrap(bootstrap()) } else { self.draw_command() };
@@ -214,7 +210,7 @@ impl History {
         let name = SecretName::parse(&format!("canary/{}/{}", self.seed, self.index)).expect("a name");
         let arn = SecretArn::new(&namespace(), &name, "a1B2c3");
         self.secrets.push(arn.clone());
-        // A few have the most that a value may have, so that a batch is bounded by bytes too.
+        // Occasionally use the maximum value size, to exercise the byte limit of a batch.
         let bytes = if self.draw(200) == 0 { types::limits::SECRET_VALUE_BYTES } else { 1 + self.draw(600) };
         let value = (self.draw(10) > 0).then(|| self.value(bytes));
         Command::CreateSecret(CreateSecret {

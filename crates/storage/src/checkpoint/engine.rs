@@ -1,9 +1,12 @@
-//! sled, as far as it is trusted: an ordered map that sets the value of one key in one piece.
+//! Wrapper around sled that relies on it only as an ordered map with atomic single-key writes.
 //!
-//! Its `flush()` ends in `sync_file_range`, which is no durability, so [`Engine::make_durable`] syncs the files itself.
-//! It panics on files that it cannot make sense of; [`contain`] makes an error of that. It waits for ever for a write
-//! that found no space, also when it is dropped: so it is dropped in a thread of its own, and the process ends all the
-//! same.
+//! It works around three problems:
+//!
+//! * sled's `flush()` ends in `sync_file_range`, which is not durable, so [`Engine::make_durable`] syncs the files
+//!   itself.
+//! * sled panics on corrupt files. [`contain`] converts the panic into an error.
+//! * After a write fails for lack of space, sled blocks forever, even on drop. It is therefore dropped on a separate
+//!   thread, so that the process can still exit.
 
 use std::fs::{self, File};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -17,18 +20,18 @@ use sled::IVec;
 use super::pack_key::Keys;
 use super::{StateStoreError, fsync};
 
-/// Bytes of pages that the engine keeps in memory. The state is served from elsewhere: this is for writing only.
+/// Size of sled's page cache. It only serves writes, because reads use the in-memory state.
 const CACHE_BYTES: u64 = 16 << 20;
-/// Bytes of a part of the engine's file. What is larger than a quarter of it gets a file of its own, which each sync
-/// has to look at: that should be no node of full packs.
+/// Size of a sled segment. Anything larger than a quarter of a segment gets its own file, which every sync has to
+/// visit, so a tree node of full packs should stay below that.
 const SEGMENT_BYTES: usize = 2 << 20;
-/// Time that the engine may hold its files after an earlier store of this process was dropped.
+/// How long to wait for sled to release its files after an earlier store in this process was dropped.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 const RELEASE_PAUSE: Duration = Duration::from_millis(5);
-/// Time that a closing engine is waited for.
+/// How long to wait for sled to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The lock on the store's directory; held until it is dropped.
+/// An exclusive lock on the store's directory, released on drop.
 #[derive(Debug)]
 pub(super) struct DirectoryLock {
     _file: File,
@@ -46,16 +49,16 @@ impl DirectoryLock {
     }
 }
 
-/// The engine, open on a directory of its own.
+/// An open sled database in a dedicated directory.
 #[derive(Debug)]
 pub(super) struct Engine {
-    /// Taken out when the engine is dropped.
+    /// `None` only during drop.
     db: Option<sled::Db>,
     directory: PathBuf,
 }
 
 impl Engine {
-    /// Opens the engine. Only the holder of the directory's lock may do so.
+    /// Opens the engine. The caller must hold the directory lock.
     pub(super) fn open(directory: PathBuf) -> Result<Self, StateStoreError> {
         let config = sled::Config::new()
             .path(&directory)
@@ -69,7 +72,7 @@ impl Engine {
                 .and_then(|opened| opened.map_err(StateStoreError::engine("open its files", &directory)))
             {
                 Ok(db) => return Ok(Self { db: Some(db), directory }),
-                // Dropped engines finish in threads of their own; our lock says that no other process is there.
+                // A dropped engine shuts down in background threads. Our directory lock rules out another process.
                 Err(error) if is_lock_held(&error) && Instant::now() < give_up => thread::sleep(RELEASE_PAUSE),
                 Err(error) => return Err(error),
             }
@@ -88,27 +91,27 @@ impl Engine {
         self.db().get(key).map_err(self.failed("read a key"))
     }
 
-    /// The keys that begin with `prefix`, and their values, in the order of the keys.
+    /// Iterates over the entries whose keys start with `prefix`, in key order.
     pub(super) fn scan(&self, prefix: &[u8]) -> impl Iterator<Item = Result<(IVec, IVec), StateStoreError>> + use<'_> {
         self.db().scan_prefix(prefix).map(|item| item.map_err(self.failed("read a pack")))
     }
 
-    /// The given keys that exist, in their order.
+    /// Iterates over the existing keys in a range, in order.
     pub(super) fn keys(&self, keys: Keys) -> impl Iterator<Item = Result<IVec, StateStoreError>> + use<'_> {
         self.db().range(keys).keys().map(|key| key.map_err(self.failed("read a key")))
     }
 
-    /// Sets the value of a key in one piece; not durable yet.
+    /// Sets a key atomically. The write is not durable yet.
     pub(super) fn insert(&self, key: &[u8], value: Vec<u8>) -> Result<(), StateStoreError> {
         self.db().insert(key, value).map(drop).map_err(self.failed("write a pack"))
     }
 
-    /// Deletes a key; not durable yet.
+    /// Deletes a key. The deletion is not durable yet.
     pub(super) fn remove(&self, key: &[u8]) -> Result<(), StateStoreError> {
         self.db().remove(key).map(drop).map_err(self.failed("delete a pack"))
     }
 
-    /// Makes everything that was applied durable: flushes the engine, then syncs all its files and directories.
+    /// Makes all previous writes durable by flushing sled and then syncing all its files and directories.
     pub(super) fn make_durable(&self) -> Result<(), StateStoreError> {
         self.db().flush().map_err(self.failed("flush"))?;
         fsync::sync_tree(&self.directory).map_err(StateStoreError::io("sync", &self.directory))
@@ -119,14 +122,14 @@ impl Drop for Engine {
     fn drop(&mut self) {
         let db = self.db.take();
         let (ended, end) = mpsc::sync_channel(1);
-        // Acknowledged data is durable already. On damaged files the engine may panic once more, and after a failed
-        // write it waits for ever for that write. So no caller waits for the thread.
+        // Acknowledged data is already durable. sled may panic again on damaged files, and blocks forever after a
+        // failed write, so the thread is never joined.
         let close = move || {
             let closed = contain("close its files", move || {
                 drop(db);
                 Ok(())
             });
-            // The receiver is gone if the engine took too long.
+            // The receiver is gone if the close timed out.
             let _late = ended.send(closed);
         };
         let closing = thread::Builder::new().name("state-close".to_owned()).spawn(close);
@@ -144,12 +147,12 @@ fn is_lock_held(error: &StateStoreError) -> bool {
     matches!(source.downcast_ref(), Some(sled::Error::Io(io)) if io.to_string().starts_with("could not acquire lock"))
 }
 
-/// Runs `work` and makes an error of a panic in it.
+/// Runs `work` and converts a panic into an error.
 pub(super) fn contain<T>(
     action: &'static str,
     work: impl FnOnce() -> Result<T, StateStoreError>,
 ) -> Result<T, StateStoreError> {
-    // Unwind safety: after an error neither the store nor its engine is used again, save to be dropped.
+    // Unwind safety: after an error, the store and its engine are only dropped, never used again.
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let message = panic
             .downcast_ref::<String>()

@@ -1,4 +1,4 @@
-//! Errors of a state store.
+//! State store errors.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,136 +8,95 @@ use state::{RecordKey, UnexpectedRecord};
 
 use crate::codec::DecodeError;
 
-/// A state store that cannot be opened or written.
+/// An error opening or writing a state store.
 #[derive(Debug, thiserror::Error)]
 pub enum StateStoreError {
-    /// A file operation failed.
     #[error("cannot {action} {}", path.display())]
-    Io {
-        /// The operation that failed.
-        action: &'static str,
-        /// On which file.
-        path: PathBuf,
-        /// The error of the system.
-        source: io::Error,
-    },
-    /// Another process has the directory open.
+    Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error("{} is in use by another process", .0.display())]
     Locked(PathBuf),
-    /// The directory belongs to another cluster.
     #[error("{} is the state of another cluster", .0.display())]
     Foreign(PathBuf),
-    /// The directory was written in a format that this version does not know.
     #[error("{} is a state store of an unknown format", .0.display())]
     UnknownFormat(PathBuf),
-    /// The storage engine refused.
     #[error("the storage engine cannot {action} in {}", path.display())]
-    Engine {
-        /// The operation that failed.
-        action: &'static str,
-        /// In which directory.
-        path: PathBuf,
-        /// The error of the engine.
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
-    /// The storage engine gave up by a panic, as it does on files that it cannot make sense of.
+    Engine { action: &'static str, path: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
+    /// The storage engine panicked, as it does on corrupt files.
     #[error("the storage engine broke down when it was to {action}: {message}")]
-    EnginePanicked {
-        /// The operation that failed.
-        action: &'static str,
-        /// The message of the panic.
-        message: String,
-    },
-    /// The content of the store is not what was written.
+    EnginePanicked { action: &'static str, message: String },
+    /// The store's contents differ from what was written.
     #[error("the state store is damaged")]
     Damaged(#[source] Damage),
-    /// The state that a checkpoint was compared with is not the one of the last checkpoint.
+    /// An incremental checkpoint was computed against a state other than the last checkpoint.
     #[error("record {0:?} is not in the last checkpoint, although it was compared with it")]
     NotPrevious(RecordKey),
-    /// The records of one kind came in another order than that of their keys.
     #[error("record {0:?} comes after a later one")]
     OutOfOrder(RecordKey),
-    /// An earlier checkpoint failed.
     #[error("an earlier checkpoint failed: the state store takes no more")]
     Failed,
 }
 
-/// The damage of a state store.
+/// The kind of corruption found in a state store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// The key that names the current checkpoint is gone.
+    /// The key that identifies the current checkpoint is missing.
     #[error("without the head of a checkpoint")]
     NoHead,
-    /// There is a checkpoint, but not the marker file that is written before the first one.
+    /// A checkpoint exists, but the marker file that is written before the first checkpoint does not.
     #[error("a checkpoint without the marker file")]
     NoMarker,
-    /// The engine came up with an older checkpoint than the last one that was taken.
+    /// The engine recovered to a checkpoint older than the last completed one.
     #[error("checkpoint {found} where {taken} was taken already")]
     WentBack {
-        /// By the marker file.
+        /// The checkpoint recorded in the marker file.
         taken: u64,
-        /// In the store.
+        /// The checkpoint found in the engine.
         found: u64,
     },
-    /// The head is not authentic.
     #[error("the head of the checkpoint cannot be opened")]
     OpenHead(#[source] OpenError),
-    /// The head is authentic but of no known form.
+    /// The head is authentic but has an unknown format.
     #[error("the head of the checkpoint cannot be decoded")]
     DecodeHead(#[source] DecodeError),
-    /// A key that no pack has.
     #[error("a key of {0} bytes that is no pack's")]
     StrayKey(usize),
-    /// A pack is not authentic.
     #[error("the pack of checkpoint {checkpoint} that begins with record {first:?} cannot be opened")]
     OpenPack {
-        /// Of which checkpoint.
         checkpoint: u64,
-        /// The key of the pack's first record.
+        /// Key of the pack's first record.
         first: RecordKey,
-        /// The reason.
         source: OpenError,
     },
-    /// A pack is authentic but of no known form.
+    /// A pack is authentic but has an unknown format.
     #[error("the pack of checkpoint {checkpoint} that begins with record {first:?} cannot be decoded")]
     DecodePack {
-        /// Of which checkpoint.
         checkpoint: u64,
-        /// The key of the pack's first record.
+        /// Key of the pack's first record.
         first: RecordKey,
-        /// The reason.
         source: DecodeError,
     },
-    /// Two packs of one checkpoint overlap, or a pack does not begin with the record that its key names.
+    /// Two packs of one checkpoint overlap, or a pack's first record does not match its key.
     #[error("the pack of checkpoint {checkpoint} that begins with record {first:?} is not in its place")]
     Misplaced {
-        /// Of which checkpoint.
         checkpoint: u64,
-        /// The key of the pack's first record.
+        /// Key of the pack's first record.
         first: RecordKey,
     },
-    /// A record is authentic but of no known form.
+    /// A record is authentic but has an unknown format.
     #[error("record {key:?} cannot be decoded")]
-    DecodeRecord {
-        /// The key of the record.
-        key: RecordKey,
-        /// The reason.
-        source: DecodeError,
-    },
-    /// Records, or entries of packs, are missing or too many.
+    DecodeRecord { key: RecordKey, source: DecodeError },
+    /// The number of records or pack entries does not match the head.
     #[error("{found} {what} where the checkpoint has {expected}")]
     Count {
-        /// The things that were counted.
         what: &'static str,
-        /// By the head.
+        /// The count recorded in the head.
         expected: u64,
-        /// In the store.
+        /// The count found in the engine.
         found: u64,
     },
-    /// As many as there should be, but not those that were written.
+    /// The counts match, but the digest of the packs does not.
     #[error("the packs are not those of the checkpoint")]
     OtherPacks,
-    /// The records make no state.
     #[error("the records make no state")]
     Unexpected(#[from] UnexpectedRecord),
 }

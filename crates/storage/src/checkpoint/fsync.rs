@@ -1,4 +1,4 @@
-//! Making files durable: what the engine does not do for its own.
+//! File system helpers that provide the durability the storage engine lacks.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -7,19 +7,19 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
-/// Number of times that a directory is listed again because files came while its files were synced.
+/// Maximum number of times a directory is listed while new files keep appearing during a sync.
 const LISTINGS: usize = 16;
-/// Bytes of a block, as the system counts them.
+/// Unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
 
-/// Makes a directory that only this user can enter, with its parents, and its entry durable.
+/// Creates a directory and its parents with mode 0700, and syncs its directory entry.
 pub(super) fn create_directory(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
     sync_parent(path)
 }
 
-/// Writes a file, in place of an older one if there is one. After a crash the file is the old one or the new one,
-/// whole.
+/// Atomically and durably creates or replaces a file. After a crash, it has either the complete old or the complete new
+/// contents.
 pub(super) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("tmp");
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
@@ -29,10 +29,10 @@ pub(super) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     sync_parent(path)
 }
 
-/// Syncs every file and directory under `directory`, and itself.
+/// Syncs `directory` and everything in it, recursively.
 ///
-/// The engine renames files in threads of its own, so a directory is listed until no name in it is new; a file that is
-/// gone by then needs no sync.
+/// The engine renames files from background threads, so each directory is listed repeatedly until no new name appears.
+/// A file that has disappeared needs no sync.
 pub(super) fn sync_tree(directory: &Path) -> io::Result<()> {
     let mut synced = BTreeSet::<OsString>::new();
     for _ in 0..LISTINGS {
@@ -55,7 +55,7 @@ pub(super) fn sync_tree(directory: &Path) -> io::Result<()> {
     Err(io::Error::other("files keep coming while they are synced"))
 }
 
-/// The bytes that all files under `directory` take on the disk. A file that is gone meanwhile takes none.
+/// Returns the disk space, in bytes, used by all files under `directory`. Ignores files that are deleted concurrently.
 pub(super) fn bytes_of(directory: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(directory)? {
@@ -104,7 +104,7 @@ mod tests {
         fs::write(directory.path().join("a/b/c"), b"c").unwrap();
         sync_tree(directory.path()).unwrap();
         sync_tree(&directory.path().join("missing")).unwrap_err();
-        // A link to itself cannot be opened.
+        // A symlink loop cannot be opened.
         std::os::unix::fs::symlink("loop", directory.path().join("a/b/loop")).unwrap();
         sync_tree(directory.path()).unwrap_err();
     }

@@ -1,13 +1,13 @@
-//! Loading a checkpoint: one thread reads the engine, some open and decode the packs, and one merges them and builds
-//! the state.
+//! Parallel checkpoint loading. One thread reads from the engine, several decrypt and decode packs, and one merges them
+//! and builds the state.
 //!
-//! Packs travel in chunks, in the order of their first records and round the decoders. So the builder knows which
-//! decoder has the next pack, and when it has all packs that may hold the next record. Every queue is bounded: beside
-//! the growing state, a load holds some chunks, and a pack of each checkpoint since the base.
+//! Packs are ordered by their first record, grouped into chunks, and sent to the decoders round-robin. The builder
+//! therefore knows which decoder has the next pack, and when it has seen every pack that could contain the next record.
+//! All queues are bounded: apart from the growing state, a load holds only a few chunks and one pack per checkpoint
+//! since the base.
 //!
-//! With a million secrets, walks over memory that is in no cache were most of a start. So names and ARNs are collected,
-//! sorted and added in order, and the invariants of a secret are checked while it is at hand (`state/src/builder.rs`,
-//! `state/src/index_builder.rs`).
+//! With a million secrets, CPU cache misses can dominate startup. The state builder therefore collects and sorts names
+//! and ARNs before inserting them, and checks each secret's invariants while it is still in cache.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -23,13 +23,13 @@ use super::pack_key::{PackKey, PackSet, of_checkpoint};
 use super::{Damage, StateStoreError};
 use crate::codec::{CheckpointHead, PackEntry, decode_pack};
 
-/// Bytes of packs that are opened and decoded together.
+/// Bytes of packs that are decrypted and decoded as one unit of work.
 pub(super) const CHUNK_BYTES: usize = 128 << 10;
-/// Chunks that wait before and after each decoder.
+/// Capacity of each decoder's input and output queue.
 const QUEUE_CHUNKS: usize = 2;
 const DECODERS: usize = 8;
 
-/// Packs as they were read.
+/// A chunk of packs that are still encrypted.
 type Sealed = Vec<SealedPack>;
 
 struct SealedPack {
@@ -37,8 +37,8 @@ struct SealedPack {
     sealed: IVec,
 }
 
-/// Puts the state together from the packs of the current checkpoint. Returns it with the oldest term that a pack is
-/// sealed under, `u32::MAX` if there is no pack.
+/// Builds the state from the packs of the current checkpoint. Also returns the oldest barrier key term that encrypts a
+/// pack, or `u32::MAX` if there are no packs.
 pub(super) fn load(engine: &Engine, barrier: &Barrier, head: &CheckpointHead) -> Result<(State, u32), StateStoreError> {
     let decoders = thread::available_parallelism().map_or(1, usize::from).min(DECODERS);
     thread::scope(|scope| {
@@ -48,18 +48,18 @@ pub(super) fn load(engine: &Engine, barrier: &Barrier, head: &CheckpointHead) ->
             let (to_builder, decoded) = sync_channel(QUEUE_CHUNKS);
             to_decoders.push(to_decoder);
             from_decoders.push(decoded);
-            // The thread ends when there is nothing more to decode, or when the builder has given up.
+            // The thread exits when its input ends or the builder has stopped.
             scope.spawn(move || sealed.into_iter().try_for_each(|chunk| to_builder.send(decode(barrier, chunk))));
         }
         let reader = scope.spawn(move || read(engine, head, &to_decoders));
         let state = build(from_decoders, head);
-        // A panic of the engine must be seen as what it is.
+        // Propagate an engine panic, so that it is reported as the cause.
         reader.join().unwrap_or_else(|panicked| panic::resume_unwind(panicked))?;
         Ok(state?)
     })
 }
 
-/// Reads the packs of the current checkpoint in the order of their first records.
+/// Reads the packs of the current checkpoint, ordered by first record.
 fn read(engine: &Engine, head: &CheckpointHead, decoders: &[SyncSender<Sealed>]) -> Result<(), StateStoreError> {
     let mut checkpoints: Vec<_> = (head.base..=head.checkpoint).map(|number| packs_of(engine, number)).collect();
     let mut nexts = BTreeMap::new();
@@ -69,7 +69,7 @@ fn read(engine: &Engine, head: &CheckpointHead, decoders: &[SyncSender<Sealed>])
         }
     }
     let mut turns = decoders.iter().cycle();
-    // The builder alone ends early, and says why.
+    // Sending fails only if the builder stopped early, and the builder reports the reason.
     let mut send = |chunk| turns.next().is_some_and(|decoder| decoder.send(chunk).is_ok());
     let (mut chunk, mut bytes) = (Vec::new(), 0);
     while let Some(((_, place), pack)) = nexts.pop_first() {
@@ -97,7 +97,7 @@ fn packs_of(engine: &Engine, checkpoint: u64) -> impl Iterator<Item = Result<Sea
     })
 }
 
-/// Decoded packs, the set of them, the number of their entries, and the oldest term.
+/// A decoded chunk, with its pack digest, entry count and oldest barrier key term.
 struct Decoded {
     packs: Vec<Pack>,
     set: PackSet,
@@ -142,7 +142,7 @@ fn open(
     entries.into_iter().map(decode).collect()
 }
 
-/// Builds the state of what comes from the decoders in turn, and holds it against the head.
+/// Builds the state from the decoders' output, read round-robin, and verifies it against the head.
 fn build(decoders: Vec<Receiver<Result<Decoded, Damage>>>, head: &CheckpointHead) -> Result<(State, u32), Damage> {
     let mut builder = StateBuilder::default();
     let (mut set, mut entries, mut records, mut oldest_term) = (PackSet::default(), 0, 0, u32::MAX);
@@ -169,7 +169,7 @@ fn build(decoders: Vec<Receiver<Result<Decoded, Damage>>>, head: &CheckpointHead
     if set.to_bytes() != head.packs {
         return Err(Damage::OtherPacks);
     }
-    // A state has records from its beginning, a store without a checkpoint has none.
+    // Every state has some records, but a store without a checkpoint has none.
     let state = if head.checkpoint == 0 { State::default() } else { builder.finish()? };
     Ok((state, oldest_term))
 }

@@ -1,11 +1,11 @@
-//! The marker: a file beside the engine with the format, the cluster, the number of the last checkpoint, and the
-//! directory of the engine if it is not the first one.
+//! The marker file, stored next to the engine's directory. It records the format, the cluster, the number of the last
+//! checkpoint and, after a rewrite, the engine's current directory.
 //!
-//! An engine whose file is damaged or cut comes up, without a word, as it was some time ago. The marker shows that: it
-//! is replaced after each checkpoint, before the checkpoint is reported.
+//! When its file is damaged or truncated, sled silently recovers to an earlier point. The marker detects this, because
+//! it is replaced after each checkpoint and before the checkpoint is reported as complete.
 //!
-//! sled keeps replaced data in its files. So a compaction writes the whole state into a new directory of the engine,
-//! and the marker then names the new directory.
+//! sled keeps overwritten data in its files. Compaction therefore writes the full state to a new engine directory and
+//! then points the marker at it.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,7 +19,6 @@ const FORMAT_LINE: &str = "conclave state store, format 2";
 const LONGEST: u64 = 4096;
 const FIRST_FILES: &str = "sled";
 
-/// The content of the marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Marker {
     pub(super) cluster: ClusterId,
@@ -27,17 +26,17 @@ pub(super) struct Marker {
     pub(super) files: Files,
 }
 
-/// A directory of the engine. A rewrite begins another one, and the marker tells which one counts.
+/// Identifies an engine directory. Each rewrite creates a new one, and the marker records which is current.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Files {
-    /// 0 for the first one.
+    /// 0 for the first directory.
     pub(super) number: u64,
-    /// The log index of the first state that was written to it.
+    /// Log index of the first state written to the directory.
     pub(super) from: u64,
 }
 
 impl Files {
-    /// The directory, beside the marker.
+    /// Returns the directory's path inside the store.
     pub(super) fn directory(self, store: &Path) -> PathBuf {
         match self.number {
             0 => store.join(FIRST_FILES),
@@ -45,7 +44,7 @@ impl Files {
         }
     }
 
-    /// Deletes all directories of the engine but this one: of a rewrite that was cut off.
+    /// Deletes all other engine directories, such as those left by an interrupted rewrite.
     pub(super) fn remove_others(self, store: &Path) -> io::Result<()> {
         for entry in fs::read_dir(store)? {
             let entry = entry?;
@@ -61,7 +60,7 @@ impl Files {
 }
 
 impl Marker {
-    /// Reads the marker in `directory`; `None` if there is none yet.
+    /// Reads the marker in `directory`. Returns `None` if it does not exist.
     pub(super) fn read(directory: &Path) -> Result<Option<Self>, StateStoreError> {
         let path = path(directory);
         let length = match fs::metadata(&path) {
@@ -75,11 +74,11 @@ impl Marker {
         }
         let text = fs::read(&path).map_err(StateStoreError::io("read", &path))?;
         let marker = std::str::from_utf8(&text).ok().and_then(Self::parse);
-        // Only what would be written is read: a changed byte is not taken for another number's spelling.
+        // Accept only the canonical encoding, so that a corrupt byte cannot pass as another spelling of a number.
         marker.filter(|marker| marker.text().as_bytes() == text).map(Some).ok_or_else(unknown)
     }
 
-    /// Replaces the marker; durable when this returns.
+    /// Atomically and durably replaces the marker.
     pub(super) fn write(self, directory: &Path) -> Result<(), StateStoreError> {
         let path = path(directory);
         fsync::replace_file(&path, self.text().as_bytes()).map_err(StateStoreError::io("replace", &path))

@@ -1,4 +1,4 @@
-//! A state store without a disk, for tests of what stands on one.
+//! An in-memory state store, for testing code that depends on a store.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,7 +9,7 @@ use super::{Damage, Holdings, Loaded, StateStore, StateStoreError};
 use crate::codec::{decode_record, encode_record};
 use crate::head::Head;
 
-/// The part of a [`MemoryStateStore`] that outlives it: clones are the same disk.
+/// The simulated disk of a [`MemoryStateStore`]. It outlives the store, and clones share their contents.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk(Arc<Mutex<Contents>>);
 
@@ -29,7 +29,8 @@ impl MemoryStateStore {
     /// Opens the store on `disk` and loads its checkpoint.
     ///
     /// # Errors
-    /// Records that make no state, after a difference to a state that was not the last checkpoint's.
+    /// Fails if the records do not form a valid state, which can follow an incremental checkpoint against the wrong
+    /// base.
     pub fn open(disk: &MemoryDisk) -> Result<(Self, Option<Loaded>), StateStoreError> {
         let contents = disk.0.lock().unwrap_or_else(PoisonError::into_inner);
         let loaded = match contents.head.clone() {
@@ -78,7 +79,7 @@ impl StateStore for MemoryStateStore {
         self.checkpoint(None, state, head)
     }
 
-    /// The store seals nothing, and has only the last checkpoint.
+    /// This store encrypts nothing and keeps only the last checkpoint.
     fn holdings(&self) -> Holdings {
         let contents = self.disk.0.lock().unwrap_or_else(PoisonError::into_inner);
         Holdings { oldest_term: u32::MAX, from: contents.head.as_ref().map_or(0, |head| head.last.index) }

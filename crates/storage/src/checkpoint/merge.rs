@@ -1,4 +1,4 @@
-//! Merges packs: the newest entry of each record counts.
+//! Merges packs, keeping the newest entry for each record.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,28 +10,26 @@ use state::{Record, RecordKey};
 use super::Damage;
 use super::pack_key::PackKey;
 
-/// A decoded pack.
 pub(super) struct Pack {
     pub(super) key: PackKey,
-    /// Records in the order of their keys; `None` for one that was removed.
+    /// Records in key order. `None` marks a deleted record.
     pub(super) entries: Vec<(RecordKey, Option<Record>)>,
 }
 
-/// Entries of a pack that have not been read.
+/// The unread entries of a pack.
 type Rest = Peekable<vec::IntoIter<(RecordKey, Option<Record>)>>;
 
-/// Takes packs in the order of their first records, and gives each record as the newest checkpoint has it, in the order
-/// of the keys. It holds one pack of each checkpoint.
+/// Merges packs that arrive ordered by first record, and passes the newest version of each record to `take` in key
+/// order. Holds one pack per checkpoint in memory.
 ///
 /// # Errors
-/// An error in place of a pack, one of `take`, and [`Damage::Misplaced`] for a pack that begins before the end of
-/// another one of its checkpoint.
+/// Propagates errors from `packs` and `take`. Returns [`Damage::Misplaced`] if two packs of one checkpoint overlap.
 pub(super) fn merge(
     packs: impl Iterator<Item = Result<Pack, Damage>>,
     mut take: impl FnMut(RecordKey, Record) -> Result<(), Damage>,
 ) -> Result<(), Damage> {
     let mut packs = packs.peekable();
-    // By their next records, the newest checkpoint first.
+    // Ordered by next record, then newest checkpoint first.
     let mut open = BTreeMap::<(RecordKey, Reverse<u64>), Rest>::new();
     let mut last = None;
     loop {
@@ -48,14 +46,14 @@ pub(super) fn merge(
             continue;
         }
         let Some(((_, checkpoint), mut rest)) = open.pop_first() else { return Ok(()) };
-        // No other pack has an entry before that key.
+        // No other pack has an entry before this key.
         let end = open.keys().map(|(key, _)| *key).next();
         let end = end.into_iter().chain(packs.peek().and_then(first_of)).min();
         let mut is_first = true;
         while let Some((key, record)) =
             rest.next_if(|(key, _)| std::mem::take(&mut is_first) || end.is_none_or(|end| *key < end))
         {
-            // A second entry of a record is an older checkpoint's.
+            // A second entry for the same record comes from an older checkpoint.
             let is_superseded = last.replace(key) == Some(key);
             if let Some(record) = record.filter(|_| !is_superseded) {
                 take(key, record)?;
@@ -85,7 +83,7 @@ mod tests {
         RecordKey { kind: RecordKind::Proposal, id, part: 0 }
     }
 
-    /// Any record will do; it tells which checkpoint said it.
+    /// Returns an arbitrary record that identifies the checkpoint that wrote it.
     fn record(number: u64) -> Record {
         let time = types::Timestamp::from_millis(number);
         Record::Counters(state::Counters { time, next_uid: 0, forgotten_through: 0 })

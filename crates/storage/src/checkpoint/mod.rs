@@ -1,4 +1,4 @@
-//! Checkpoints: the state on disk, so that the log before it may go.
+//! Checkpoints persist the state, so that the Raft log before them can be purged.
 
 mod engine;
 mod error;
@@ -28,59 +28,58 @@ pub use sled_store::SledStateStore;
 
 use crate::head::Head;
 
-/// The key of a pack, for golden files.
+/// Encodes a pack key, for golden files.
 #[cfg(test)]
 pub(crate) fn pack_key(checkpoint: u64, first: state::RecordKey) -> Vec<u8> {
     pack_key::PackKey { checkpoint, first }.encode().to_vec()
 }
 
-/// A durable place for the newest checkpoint.
+/// Durable storage for the latest checkpoint.
 ///
 /// # Correctness
-/// Opening a store gives the last checkpoint whose call returned, or the one whose call was cut off by a crash; always
-/// one of the two, whole. A store that cannot give it refuses to open.
+/// Opening a store yields either the last checkpoint whose call returned or the one that a crash interrupted, and
+/// always in full. A store that cannot provide either fails to open.
 pub trait StateStore: Send + Sync {
-    /// Makes `next` the checkpoint; it is durable when this returns, and the log up to `head` may be purged.
+    /// Writes `next` as the new checkpoint. When this returns, it is durable and the log up to `head` can be purged.
     ///
-    /// `previous` is the state of this store's last checkpoint, so that only the difference is written. `None` replaces
-    /// the whole content of the store by `next`.
+    /// `previous` is the state of this store's last checkpoint, so that only the changes are written. With `None`,
+    /// `next` replaces the entire contents of the store.
     ///
     /// # Errors
-    /// After any error the store takes no further checkpoint: what a failed write left behind is known only after
-    /// it was opened again.
+    /// After any error, the store rejects further checkpoints: what a failed write left on disk is unknown until the
+    /// store is reopened.
     fn checkpoint(&self, previous: Option<&State>, next: &State, head: Head) -> Result<(), StateStoreError>;
 
-    /// Writes the checkpoint anew into files of its own, and deletes the old files with all replaced data in them.
-    /// `state` and `head` are those of the last checkpoint.
+    /// Rewrites the checkpoint into new files and deletes the old ones, including all overwritten data in them. `state`
+    /// and `head` must be those of the last checkpoint.
     ///
     /// # Errors
-    /// The old files stay in use if the new ones could not be written; any other error is as with
+    /// If the new files cannot be written, the old ones stay in use. Any other error has the same effect as in
     /// [`Self::checkpoint`].
     fn rewrite(&self, state: &State, head: Head) -> Result<(), StateStoreError>;
 
-    /// The terms and the age of the data in the store's files. The function waits for a checkpoint that is being
-    /// written.
+    /// Returns how old the data in the store's files can be. Blocks while a checkpoint is being written.
     fn holdings(&self) -> Holdings;
 }
 
-/// The greatest age of the data in a store's files.
+/// Bounds on the oldest data that a store's files may still contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Holdings {
-    /// The oldest barrier term that anything of the checkpoint is sealed under.
+    /// The oldest barrier key term that encrypts any part of the checkpoint.
     pub oldest_term: u32,
-    /// The log index of the first state that was written to the files. What had left the state by then is not in them.
+    /// Log index of the first state written to the files. They contain nothing that was deleted from the state before
+    /// it.
     pub from: u64,
 }
 
-/// The content of a store when it was opened.
+/// The checkpoint found when a store was opened.
 ///
-/// A directory that was put back from last week is whole, and opens. The caller that also opens the log must see that
-/// `head.last` is not before its purge point.
+/// A directory that was rolled back to an older copy is self-consistent and opens normally. The caller that also opens
+/// the log must check that `head.last` is not before the log's purge point.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Loaded {
-    /// The position of the state in the log.
+    /// The state's position in the Raft log.
     pub head: Head,
-    /// The state.
     pub state: State,
 }
 

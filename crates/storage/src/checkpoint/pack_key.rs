@@ -1,15 +1,15 @@
-//! The keys of the engine, and the digest of a set of packs.
+//! The engine's key layout, and the digest of a set of packs.
 //!
-//! A pack's key is `'p' | checkpoint u64 | kind u8 | id u64 | part u64`, integers big-endian: the packs of a checkpoint
-//! stand together, in the order of their first records, which the rest of the key names. Its value is a barrier record
-//! under this key (`codec/pack.rs`). Packs are never overwritten.
+//! A pack's key is `'p' | checkpoint u64 | kind u8 | id u64 | part u64`, with big-endian integers. The last three
+//! fields identify the pack's first record, so a checkpoint's packs are contiguous and ordered by first record. The
+//! value is a barrier record bound to this key. Packs are never overwritten.
 
 use std::ops::Bound;
 
 use sha2::{Digest, Sha256};
 use state::{RecordKey, RecordKind};
 
-/// The key whose change makes a checkpoint the current one.
+/// The key of the checkpoint head. Overwriting it commits a checkpoint.
 pub(super) const HEAD: &[u8] = b"head";
 
 const PACK: u8 = b'p';
@@ -17,11 +17,10 @@ const CHECKPOINT_BYTES: usize = 1 + 8;
 const KEY_BYTES: usize = CHECKPOINT_BYTES + 1 + 8 + 8;
 const TAG_BYTES: usize = 16;
 
-/// The name of a pack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PackKey {
     pub(super) checkpoint: u64,
-    /// The first record in it; the others are of the same kind.
+    /// The pack's first record. All others have the same kind.
     pub(super) first: RecordKey,
 }
 
@@ -34,7 +33,7 @@ impl PackKey {
         key
     }
 
-    /// Reads a key; `None` when it is not one.
+    /// Decodes a pack key. Returns `None` for any other key.
     pub(super) fn decode(key: &[u8]) -> Option<Self> {
         let key: &[u8; KEY_BYTES] = key.try_into().ok()?;
         let (&PACK, rest) = key.split_first()? else { return None };
@@ -51,19 +50,19 @@ impl PackKey {
     }
 }
 
-/// A range of keys of the engine.
+/// A range of engine keys.
 pub(super) type Keys = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
-/// The first bytes of the keys of all packs of a checkpoint.
+/// Returns the key prefix shared by all packs of a checkpoint.
 pub(super) fn of_checkpoint(checkpoint: u64) -> [u8; CHECKPOINT_BYTES] {
     let mut prefix = [PACK; CHECKPOINT_BYTES];
     prefix[1..].copy_from_slice(&checkpoint.to_be_bytes());
     prefix
 }
 
-/// Ranges with the keys of all packs that are no part of the checkpoints from `base` to `checkpoint`.
+/// Returns the key ranges of all packs outside the checkpoints `base..=checkpoint`.
 pub(super) fn of_other_checkpoints(base: u64, checkpoint: u64) -> [Keys; 2] {
-    // No checkpoint comes after the last number, so none is lost where there is no next one.
+    // Nothing can follow checkpoint `u64::MAX`, so the upper range is empty in that case.
     let after = checkpoint.checked_add(1).map_or_else(|| vec![PACK + 1], |next| of_checkpoint(next).to_vec());
     [
         (Bound::Included(vec![PACK]), Bound::Excluded(of_checkpoint(base).to_vec())),
@@ -71,7 +70,7 @@ pub(super) fn of_other_checkpoints(base: u64, checkpoint: u64) -> [Keys; 2] {
     ]
 }
 
-/// Ranges in which no key may stand.
+/// Returns the ranges that must contain no keys.
 pub(super) fn of_nothing() -> [Keys; 3] {
     [
         (Bound::Unbounded, Bound::Excluded(HEAD.to_vec())),
@@ -80,11 +79,11 @@ pub(super) fn of_nothing() -> [Keys; 3] {
     ]
 }
 
-/// A digest of a set of packs that can be kept up to date: the sum, modulo 2^256, of the SHA-256 of each pack's key and
-/// authentication tag.
+/// An incremental digest of a set of packs: the sum, modulo 2^256, of the SHA-256 of each pack's key and authentication
+/// tag.
 ///
-/// It tells lost and exchanged packs. An attacker could find another set with the same sum, but could not make its
-/// packs: each is sealed by the barrier.
+/// It detects missing and substituted packs. An attacker could find another set with the same sum, but could not forge
+/// its packs, because the encryption barrier authenticates each one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PackSet([u64; 4]);
 
@@ -94,7 +93,7 @@ impl PackSet {
         self.add_all(Self::from_bytes(&Sha256::new().chain_update(key).chain_update(tag).finalize().into()));
     }
 
-    /// Adds a set that has no pack of this one.
+    /// Adds the digest of a disjoint set.
     pub(super) fn add_all(&mut self, other: Self) {
         let mut carry = false;
         for (limb, term) in self.0.iter_mut().zip(other.0) {
@@ -110,7 +109,7 @@ impl PackSet {
         bytes
     }
 
-    /// Reads the number's digits to the base 2^64, the lowest first.
+    /// Decodes a little-endian 256-bit integer.
     pub(super) fn from_bytes(bytes: &[u8; 32]) -> Self {
         let mut limbs = [0; 4];
         for (limb, digits) in limbs.iter_mut().zip(bytes.as_chunks::<8>().0) {

@@ -1,4 +1,4 @@
-//! A checkpoint on its way into packs.
+//! Groups a checkpoint's entries into encrypted packs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,19 +11,19 @@ use super::StateStoreError;
 use super::pack_key::{PackKey, PackSet};
 use crate::codec::{begin_pack, encode_record, push_entry};
 
-/// A pack that is ready to be written.
+/// An encrypted pack, ready to be written.
 pub(super) struct SealedPack {
     pub(super) key: PackKey,
     pub(super) sealed: Vec<u8>,
 }
 
-/// Puts the entries of a checkpoint into packs of one kind each, and seals packs that are full.
+/// Collects a checkpoint's entries into packs of a single record kind, and encrypts each pack when it is full.
 pub(super) struct PackWriter {
     barrier: Arc<Barrier>,
     checkpoint: u64,
-    /// Packs under way.
+    /// The pack being filled for each kind.
     packs: BTreeMap<RecordKind, OpenPack>,
-    /// The packs that were sealed, and the entries in them.
+    /// Digest of the finished packs. `packed` counts the entries.
     pub(super) set: PackSet,
     pub(super) packed: u64,
 }
@@ -40,10 +40,10 @@ impl PackWriter {
         Self { barrier, checkpoint, packs: BTreeMap::new(), set: PackSet::default(), packed: 0 }
     }
 
-    /// Adds a record, or the removal of one; a pack that is full because of it.
+    /// Adds a record, or a deletion if `record` is `None`. Returns the previous pack if the entry did not fit into it.
     ///
     /// # Errors
-    /// [`StateStoreError::OutOfOrder`] unless the keys of a kind come in their order.
+    /// [`StateStoreError::OutOfOrder`] unless the keys of each kind arrive in ascending order.
     pub(super) fn push(
         &mut self,
         key: RecordKey,
@@ -67,7 +67,7 @@ impl PackWriter {
         Ok(Some(self.seal(&full)))
     }
 
-    /// A pack that is not full; `None` once there is none.
+    /// Finishes one partially filled pack. Returns `None` when none is left.
     pub(super) fn finish_one(&mut self) -> Option<SealedPack> {
         self.packs.pop_first().map(|(_, pack)| self.seal(&pack))
     }

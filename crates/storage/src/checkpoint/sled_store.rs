@@ -1,54 +1,56 @@
-//! Checkpoints on sled.
+//! Checkpoint store on sled.
 //!
-//! # The directory
-//! `marker` names format, cluster, the last checkpoint and the engine's directory; `lock` is held while the store is
-//! open; `sled/` is the engine's, or `sled-N/` after a rewrite.
+//! # Directory layout
+//! `marker` records the format, the cluster, the last checkpoint and the engine's directory. `lock` is held while the
+//! store is open. The engine's files are in `sled/`, or in `sled-N/` after a rewrite.
 //!
-//! # A checkpoint
-//! has the next number, and is made of *packs*, each of which says of some records what they are, or that they are
-//! gone. It goes in steps:
+//! # Writing a checkpoint
+//! Checkpoints are numbered consecutively and consist of *packs*. A pack holds the new values or deletions of some
+//! records. Writing takes three steps:
 //!
-//! 1. its packs are written under its number, those of an incremental one with what changed, those of a whole one with
-//!    all records. Nothing that is there is looked at or replaced. They are made durable in batches;
-//! 2. the head is replaced: one key, one atomic write. Then it is made durable;
-//! 3. the marker gets the checkpoint's number, durably.
+//! 1. Write the packs under the checkpoint's number: the changed records for an incremental checkpoint, all records for
+//!    a full one. No existing data is read or overwritten. Packs are synced in batches.
+//! 2. Replace the head with a single atomic write, and sync it.
+//! 3. Durably write the checkpoint's number to the marker.
 //!
-//! The head names the checkpoint and its `base`, the last one that was written whole. A record is what the newest
-//! checkpoint from the base to the head says of it. So a crash before the head is durable leaves the old checkpoint and
-//! some packs that are newer than it, which opening deletes; a crash after it leaves the new one.
+//! The head identifies the checkpoint and its `base`, the last full checkpoint. A record's value is its newest entry
+//! between the base and the head. A crash before the head is durable therefore leaves the old checkpoint plus some
+//! newer packs, which are deleted on open. A later crash leaves the new checkpoint.
 //!
-//! # A whole checkpoint
-//! goes into a new directory, because the engine uses space again and never gives it back. The marker names that
-//! directory from then on, and the old one is deleted. Opening deletes what the marker does not name. Only the first
-//! checkpoint of a store has no files to leave.
+//! # Full checkpoints
+//! A full checkpoint goes into a new directory, because sled reuses space but never releases it. The marker then points
+//! to the new directory, and the old one is deleted. Opening the store deletes any engine directory that the marker
+//! does not name. Only a store's first checkpoint is written in place.
 //!
-//! # Bounds
-//! Packs hold entries that newer ones replace, until the next whole checkpoint. One is written whole when its
-//! predecessor left more than `CHECKPOINT_ENTRIES_PER_RECORD` entries for each record of its state and more than
-//! `CHECKPOINT_SPARE_ENTRIES`, or when `CHECKPOINTS_SINCE_WHOLE` came since the base. So with r records the packs have
-//! at most max(2 r, 65,536) entries and those of one difference, which a load reads. That is after at least r changes,
-//! or r / 2 where most of them took records away, or after 63 checkpoints.
+//! # Space bounds
+//! Superseded entries stay in their packs until the next full checkpoint. One is due when the previous checkpoint left
+//! more than `CHECKPOINT_ENTRIES_PER_RECORD` entries per live record and more than `CHECKPOINT_SPARE_ENTRIES` in total,
+//! or when `CHECKPOINTS_SINCE_WHOLE` checkpoints have followed the base. With r records, a load therefore reads at most
+//! max(2 r, 65,536) entries plus those of one incremental checkpoint. Full checkpoints are at least r changes apart (r
+//! / 2 if most changes are deletions), or 63 checkpoints.
 //!
-//! An idle cluster may take no other checkpoint for long. So an incremental one is written again at once, whole, if it
-//! left more than `DEAD_ENTRIES_PER_RECORD` entries for each record, in files of more than `STATE_FILES_SPARE_BYTES`.
+//! An idle cluster may not take another checkpoint for a long time. An incremental checkpoint is therefore rewritten in
+//! full immediately if it leaves more than `DEAD_ENTRIES_PER_RECORD` entries per record and the files exceed
+//! `STATE_FILES_SPARE_BYTES`.
 //!
-//! # What is checked
-//! Every pack is authentic for its key, which holds the checkpoint and the first record, so none can stand for another
-//! or for an older one. The packs of a checkpoint do not overlap. The head has the digest of the set of all packs since
-//! the base, the number of entries in them and the number of records that they come to, so a store that lost or
-//! exchanged any of them does not open. Nor does one whose head is older than its marker: that is how damage to the
-//! engine's log shows.
+//! # Integrity checks
+//! Each pack is authenticated together with its key, which contains the checkpoint number and the first record, so no
+//! pack can be swapped for another or an older one. The packs of a checkpoint must not overlap. The head stores the
+//! digest of all packs since the base, their entry count and the resulting record count, so a store with a missing or
+//! substituted pack fails to open. So does a store whose head is older than its marker, which is how damage to sled's
+//! log shows up.
 //!
-//! # What is not covered
-//! sled reuses space as soon as it believes what replaced it to be on disk, after `sync_file_range`. Each batch is
-//! therefore synced for real before the next, but a power failure *within* a batch can cost the engine its files, the
-//! last checkpoint with them, where a disk reorders its writes or a file system has not noted yet that the file grew.
-//! Then the store refuses to open and the node rejoins from the others; it is lost only if that hits a quorum at once.
+//! # Limitations
+//! sled reuses space as soon as it believes that the replacement data is on disk, which is after `sync_file_range`.
+//! Each batch is therefore fsynced before the next one starts. A power failure *during* a batch can still destroy the
+//! engine's files, including the last checkpoint, if the disk reorders writes or the file system has not yet recorded
+//! that the file grew. The store then fails to open and the node rejoins from its peers. Data is lost only if this
+//! happens to a quorum at once.
 //!
 //! # Why packs
-//! An entry of sled costs some 18 us of processor time, whatever it holds, and a put makes four changes. So records are
-//! written in packs of 16 KiB. The keys of a batch are written before its values, or sled's splitting of nodes would
-//! write everything four times.
+//! A sled entry costs about 18 us of CPU time regardless of its size, and one put changes four records. Records are
+//! therefore grouped into 16 KiB packs. A batch writes its keys before its values, because sled's node splits would
+//! otherwise write everything four times.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -67,27 +69,27 @@ use super::{Damage, Holdings, Loaded, StateStore, StateStoreError, fsync};
 use crate::codec::{CheckpointHead, decode_head, encode_head};
 use crate::head::Head;
 
-/// A state store on sled.
+/// A state store backed by sled.
 pub struct SledStateStore {
     writer: Mutex<Writer>,
-    // Behind the engine: the files are free before the lock is.
+    // Declared after the writer, so that the engine's files are closed before the lock is released.
     _lock: DirectoryLock,
 }
 
-/// The steps of a checkpoint: at each, tests look, copy and break.
+/// The steps of a checkpoint. Tests hook into them to inspect or copy the files and to inject failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// A batch of packs is durable.
     Batch,
-    /// All packs are durable, the head is the old one.
+    /// All packs are durable, but the head has not been replaced.
     Packs,
     /// The head is replaced but not durable.
     Head,
     /// The head is durable.
     Taken,
-    /// The marker names the checkpoint.
+    /// The marker records the checkpoint.
     Marked,
-    /// The files of the checkpoint before a whole one are deleted.
+    /// The files that a full checkpoint replaced have been deleted.
     Swept,
 }
 
@@ -100,9 +102,9 @@ struct Writer {
     barrier: Arc<Barrier>,
     current: CheckpointHead,
     files: Files,
-    /// The oldest term that the packs are sealed under.
+    /// The oldest barrier key term that encrypts any pack.
     oldest_term: u32,
-    /// The first record of the last checkpoint's state.
+    /// The counters record of the last checkpoint's state, which is its first record.
     counters: Option<(RecordKey, Record)>,
     bounds: Bounds,
     failed: bool,
@@ -110,7 +112,7 @@ struct Writer {
     probe: Option<Probe>,
 }
 
-/// Limits that tests lower.
+/// Limits that tests can lower.
 struct Bounds {
     batch_bytes: usize,
     spare_entries: u64,
@@ -128,11 +130,11 @@ impl Default for Bounds {
 }
 
 impl SledStateStore {
-    /// Opens the store in `directory`, making it if there is none, and loads its checkpoint.
+    /// Opens or creates the store in `directory` and loads its checkpoint.
     ///
     /// # Errors
-    /// A directory that is in use, another cluster's, unreadable or damaged. It stays refused: the marker outlives
-    /// what the engine drops of files that it cannot read.
+    /// Fails if the directory is in use, unreadable, damaged, or belongs to another cluster. A damaged store keeps
+    /// failing on later attempts, because the marker survives even if sled discards the data it cannot read.
     pub fn open(directory: &Path, barrier: Arc<Barrier>) -> Result<(Self, Option<Loaded>), StateStoreError> {
         fsync::create_directory(directory).map_err(StateStoreError::io("create", directory))?;
         let lock = DirectoryLock::take(directory)?;
@@ -156,7 +158,7 @@ impl SledStateStore {
             };
             let new_marker = Marker { cluster, checkpoint: current.checkpoint, files };
             if marker != Some(new_marker) {
-                // The head was read from what may not be durable yet.
+                // The head that was just read may not be durable yet.
                 engine.make_durable()?;
                 new_marker.write(directory)?;
             }
@@ -204,14 +206,14 @@ impl SledStateStore {
         self.writer.lock().unwrap().bounds.spare_bytes = bytes;
     }
 
-    /// The keys and values of the engine.
+    /// Returns all keys and values in the engine.
     #[cfg(test)]
     pub(super) fn raw(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
         let writer = self.writer.lock().unwrap();
         writer.engine.scan(&[]).map(|item| item.map(|(key, value)| (key.to_vec(), value.to_vec())).unwrap()).collect()
     }
 
-    /// Sets keys of the engine, and deletes those without a value.
+    /// Writes raw engine entries. `None` deletes a key.
     #[cfg(test)]
     pub(super) fn apply_raw(&self, changes: Vec<(Vec<u8>, Option<Vec<u8>>)>) {
         let writer = self.writer.lock().unwrap();
@@ -223,7 +225,7 @@ impl SledStateStore {
         }
     }
 
-    /// Writes another head than the one that was written.
+    /// Overwrites the head with a modified one.
     #[cfg(test)]
     pub(super) fn rewrite_head(&self, change: impl FnOnce(&mut CheckpointHead)) {
         let mut writer = self.writer.lock().unwrap();
@@ -253,7 +255,7 @@ impl StateStore for SledStateStore {
         if writer.failed {
             return Err(StateStoreError::Failed);
         }
-        // One that waited behind a newer checkpoint would put it back.
+        // A rewrite that was queued behind a newer checkpoint would otherwise roll it back.
         writer.refuse_other_previous(state)?;
         writer.write_anew(state, head)
     }
@@ -279,7 +281,7 @@ impl Writer {
         if previous.is_none() && self.current.head.is_some() {
             return self.write_anew(next, head);
         }
-        // The active term only ever becomes a newer one.
+        // The active barrier key term never decreases.
         let oldest_term = if previous.is_some() { self.oldest_term } else { self.barrier.active_term() };
         let new = self.write_packs(previous, next, head.clone())?;
         self.take(new, next, oldest_term);
@@ -288,7 +290,8 @@ impl Writer {
         if self.is_mostly_dead() { self.shrink(next, head) } else { Ok(()) }
     }
 
-    /// Writes the last checkpoint anew. An error leaves its files in use, unless the store has failed by then.
+    /// Rewrites the last checkpoint to reclaim space. An error is only logged and the old files stay in use, unless it
+    /// left the store in the failed state.
     fn shrink(&mut self, state: &State, head: Head) -> Result<(), StateStoreError> {
         match self.write_anew(state, head) {
             Err(error) if !self.failed => {
@@ -299,7 +302,8 @@ impl Writer {
         }
     }
 
-    /// Writes the packs and the head of the next checkpoint, durably; it counts when the marker does not say otherwise.
+    /// Durably writes the packs and head of the next checkpoint. This commits it, unless the marker names a different
+    /// engine directory.
     fn write_packs(
         &mut self,
         previous: Option<&State>,
@@ -328,7 +332,7 @@ impl Writer {
         Ok(new)
     }
 
-    /// Takes notice of a checkpoint of a state.
+    /// Records `new`, a checkpoint of `state`, as the current one.
     fn take(&mut self, new: CheckpointHead, state: &State, oldest_term: u32) {
         (self.current, self.counters, self.oldest_term) = (new, state.records().next(), oldest_term);
     }
@@ -339,8 +343,8 @@ impl Writer {
         self.step(Step::Marked)
     }
 
-    /// Writes a whole checkpoint into new files, and deletes the old ones. After an error the old ones are in use,
-    /// unless the store has failed.
+    /// Writes a full checkpoint into a new directory and deletes the old one. After an error, either the old files are
+    /// still in use or the store is marked as failed.
     fn write_anew(&mut self, state: &State, head: Head) -> Result<(), StateStoreError> {
         let files = Files { number: self.files.number + 1, from: head.last.index };
         let (path, oldest_term) = (files.directory(&self.directory), self.barrier.active_term());
@@ -352,7 +356,7 @@ impl Writer {
         let new = match contain("write its files anew", || self.write_packs(None, state, head)) {
             Ok(new) => new,
             Err(error) => {
-                // Nothing names the new files yet.
+                // Nothing refers to the new files yet.
                 drop(std::mem::replace(&mut self.engine, old));
                 if let Err(error) = std::fs::remove_dir_all(&path) {
                     tracing::warn!(%error, path = %path.display(), "files of a rewrite stay behind");
@@ -372,15 +376,15 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns whether the next checkpoint is to be whole: the packs hold too many replaced entries, or belong to too
-    /// many checkpoints.
+    /// Returns whether the next checkpoint must be a full one, because the packs hold too many superseded entries or
+    /// span too many checkpoints.
     fn is_whole_due(&self) -> bool {
         let CheckpointHead { checkpoint, base, records, packed, .. } = self.current;
         let entries = records.saturating_mul(limits::CHECKPOINT_ENTRIES_PER_RECORD).max(self.bounds.spare_entries);
         packed > entries || checkpoint - base >= limits::CHECKPOINTS_SINCE_WHOLE
     }
 
-    /// Returns whether the files hold hardly anything but what is gone or replaced.
+    /// Returns whether the files consist almost entirely of deleted or superseded entries.
     fn is_mostly_dead(&self) -> bool {
         let CheckpointHead { records, packed, .. } = self.current;
         if packed <= records.saturating_mul(limits::DEAD_ENTRIES_PER_RECORD) {
@@ -395,7 +399,8 @@ impl Writer {
         }
     }
 
-    /// The counters change with every command of any weight, and two states of unlike pasts hardly have the same.
+    /// Checks that `previous` is the state of the last checkpoint by comparing the counters record. Every significant
+    /// command changes the counters, so states with different histories are very unlikely to match.
     fn refuse_other_previous(&self, previous: &State) -> Result<(), StateStoreError> {
         if self.current.head.is_some() && previous.records().next() == self.counters {
             return Ok(());
@@ -414,11 +419,11 @@ impl Writer {
     }
 }
 
-/// The packs of a checkpoint on their way into the engine.
+/// Writes a checkpoint's packs to the engine in batches.
 struct Packs<'a> {
     writer: &'a mut Writer,
     packs: PackWriter,
-    /// Packs that are not in the engine yet.
+    /// Packs not yet written to the engine.
     batch: Vec<SealedPack>,
     batch_bytes: usize,
 }
@@ -429,7 +434,7 @@ impl<'a> Packs<'a> {
         Self { writer, packs, batch: Vec::new(), batch_bytes: 0 }
     }
 
-    /// Writes all records of a state; their number.
+    /// Writes all records of `state` and returns their count.
     fn write_all(&mut self, state: &State) -> Result<u64, StateStoreError> {
         let mut records = 0;
         for (key, record) in state.records() {
@@ -439,9 +444,10 @@ impl<'a> Packs<'a> {
         Ok(records)
     }
 
-    /// Writes what changed from a state of so many records to the next; the number that there are then.
+    /// Writes the changes from `previous`, which has `records` records, to `next`. Returns the new record count.
     fn write_changes(&mut self, previous: &State, next: &State, mut records: u64) -> Result<u64, StateStoreError> {
-        // Entries that do not come in their order. There are few, and they are shared with the state.
+        // Entries that arrive out of key order. Buffering them is cheap: there are few, and they share memory with the
+        // state.
         let mut later = Vec::new();
         for change in next.changes_since(previous) {
             let (key, record) = match change {
@@ -480,8 +486,8 @@ impl<'a> Packs<'a> {
         self.write_batch()
     }
 
-    /// Writes the keys and then the values: the engine splits its nodes as keys come, and writes both halves again each
-    /// time. That is a quarter of the bytes while the nodes hold nothing else.
+    /// Writes the batch's keys first and its values second. sled splits nodes as keys are inserted and rewrites both
+    /// halves each time, so splitting while the values are empty writes a quarter of the bytes.
     fn write_batch(&mut self) -> Result<(), StateStoreError> {
         self.batch_bytes = 0;
         self.batch.sort_unstable_by_key(|pack| pack.key);
@@ -495,7 +501,7 @@ impl<'a> Packs<'a> {
         self.writer.step(Step::Batch)
     }
 
-    /// Writes what is left; the set of the packs that were written, and the number of their entries.
+    /// Writes the remaining packs. Returns the digest of all packs written and their entry count.
     fn finish(mut self) -> Result<(PackSet, u64), StateStoreError> {
         while let Some(pack) = self.packs.finish_one() {
             self.write(pack)?;
@@ -505,7 +511,7 @@ impl<'a> Packs<'a> {
     }
 }
 
-/// Writes the head of a store without a checkpoint, so that later its absence tells a loss.
+/// Writes the head of an empty store, so that a missing head later indicates data loss.
 fn create(engine: &Engine, barrier: &Barrier) -> Result<CheckpointHead, StateStoreError> {
     if engine.scan(&[]).next().transpose()?.is_some() {
         return Err(Damage::NoHead.into());
@@ -516,7 +522,7 @@ fn create(engine: &Engine, barrier: &Barrier) -> Result<CheckpointHead, StateSto
     Ok(head)
 }
 
-/// Replaces the head; not durable yet.
+/// Replaces the head. The write is not durable yet.
 fn write_head(engine: &Engine, barrier: &Barrier, head: &CheckpointHead) -> Result<(), StateStoreError> {
     engine.insert(HEAD, barrier.seal(SealedKind::CheckpointHead, HEAD, &encode_head(head)))
 }
@@ -540,7 +546,7 @@ fn refuse_stray_keys(engine: &Engine) -> Result<(), StateStoreError> {
     }
 }
 
-/// Deletes the packs that are no part of the current checkpoint; durable when it returns.
+/// Durably deletes the packs that are not part of the current checkpoint.
 fn sweep(engine: &Engine, head: &CheckpointHead) -> Result<(), StateStoreError> {
     let mut is_swept = false;
     for key in of_other_checkpoints(head.base, head.checkpoint).into_iter().flat_map(|keys| engine.keys(keys)) {

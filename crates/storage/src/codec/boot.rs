@@ -1,11 +1,11 @@
-//! The boots of data directories.
+//! Schema conversions for the boot history of data directories.
 
 use state::{Boot, Boots};
 
 use super::DecodeError;
 use super::convert::{Field, InSchema};
 
-/// The counter and the nonce.
+/// Stored as the counter and the nonce.
 impl InSchema<(u64, u64)> for Boot {
     fn to_schema(&self) -> (u64, u64) {
         (self.counter, self.nonce)
@@ -16,7 +16,7 @@ impl InSchema<(u64, u64)> for Boot {
     }
 }
 
-/// The counter of the first boot, and the nonces of all.
+/// Stored as the first boot's counter and the nonces of all boots.
 impl InSchema<(u64, Vec<u64>)> for Boots {
     fn to_schema(&self) -> (u64, Vec<u64>) {
         (self.first().counter, self.nonces().to_vec())

@@ -1,4 +1,4 @@
-//! The forms that values have in the messages of the schema.
+//! The trait that converts values to and from their protobuf representation, and its basic implementations.
 
 use std::sync::Arc;
 
@@ -11,23 +11,24 @@ use types::{
 
 use super::DecodeError;
 
-/// The name of a field in errors: `Message.field`.
+/// A field name for error messages, as `Message.field`.
 pub(crate) type Field = &'static str;
 
-/// A value that has the form `F` in the schema. For types with the names of the schema, `build/conversions.rs` writes
-/// it.
+/// A value that is represented as `F` in the protobuf schema. The build script generates implementations for types that
+/// mirror the schema.
 pub(crate) trait InSchema<F>: Sized {
     fn to_schema(&self) -> F;
 
     fn from_schema(form: F, field: Field) -> Result<Self, DecodeError>;
 }
 
-/// A part that must be there.
+/// Unwraps a required field.
 pub(super) fn required<T>(field: Field, part: Option<T>) -> Result<T, DecodeError> {
     part.ok_or(DecodeError::Missing(field))
 }
 
-/// Types with their forms, and the ways there and back. What breaks the rule of its type is `None`.
+/// Implements `InSchema` from a pair of conversion functions per type. The decoding function returns `None` for an
+/// invalid value.
 macro_rules! forms {
     ($($ty:ty as $form:ty: $to:expr, $from:expr;)+) => {
         $(impl InSchema<$form> for $ty {
@@ -51,7 +52,7 @@ forms! {
     u64 as u64: |number| *number, Some;
     usize as u64: |number| *number as u64, |number| usize::try_from(number).ok();
     AccountId as u64: |id| id.number(), AccountId::from_number;
-    // The first level is absent: releases before levels do not know its fields.
+    // The first level is encoded as an absent field, because releases that predate levels do not know these fields.
     Level as u32: |level| if *level == Level::FIRST { 0 } else { level.0 },
         |number| (number != 1).then(|| Level(number.max(1)));
     Month as u32: |month| month.0, |number| Some(Month(number));
@@ -86,7 +87,7 @@ impl<const N: usize> InSchema<Bytes> for [u8; N] {
     }
 }
 
-/// Little-endian, without the bytes that only repeat the sign.
+/// Little-endian two's complement, without redundant sign-extension bytes.
 impl InSchema<Bytes> for Decimal {
     fn to_schema(&self) -> Bytes {
         let parts = self.parts();
@@ -119,10 +120,10 @@ macro_rules! ids {
 
 ids!(DataId, GrantId, KeyId, Lineage, ProposalId);
 
-/// Fields of sealed bytes that may have none.
+/// Ciphertext fields that may be empty.
 const MAY_BE_EMPTY: &[Field] = &["Keyring.terms", "SetKeyring.terms"];
 
-/// Fields of texts that have one.
+/// String fields that must not be empty.
 const NEVER_EMPTY: &[Field] = &["PutResourcePolicy.policy"];
 
 impl InSchema<String> for Arc<str> {
@@ -137,11 +138,11 @@ impl InSchema<String> for Arc<str> {
 
 impl InSchema<Bytes> for Arc<[u8]> {
     fn to_schema(&self) -> Bytes {
-        // Without a copy.
+        // Shares the buffer instead of copying it.
         Bytes::from_owner(self.clone())
     }
 
-    /// In one exact allocation, so that nothing pins the buffer that the message was decoded from.
+    /// Copies into an exact-size allocation, so that the value does not keep the decoded message's buffer alive.
     fn from_schema(form: Bytes, field: Field) -> Result<Self, DecodeError> {
         let is_missing = form.is_empty() && !MAY_BE_EMPTY.contains(&field);
         if is_missing { Err(DecodeError::Missing(field)) } else { Ok(Self::from(&form[..])) }
@@ -173,7 +174,7 @@ impl<F, T: InSchema<F>> InSchema<Vec<F>> for Vec<T> {
         self.iter().map(T::to_schema).collect()
     }
 
-    /// In as much memory as they need.
+    /// Allocates exactly the capacity needed.
     fn from_schema(form: Vec<F>, field: Field) -> Result<Self, DecodeError> {
         let mut values = Self::with_capacity(form.len());
         for form in form {

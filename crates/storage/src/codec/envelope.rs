@@ -1,4 +1,4 @@
-//! Envelopes and proposals.
+//! Encoding of log entry envelopes and forwarded proposals.
 
 use bytes::Bytes;
 use prost::Message;
@@ -9,7 +9,7 @@ use super::convert::InSchema;
 use super::{DecodeError, decode_versioned};
 use crate::schema::{self as pb, FORMAT};
 
-/// Encodes a log payload, before it is sealed.
+/// Encodes a log entry's payload. The result is not yet encrypted.
 pub fn encode_envelope(envelope: &Envelope) -> Vec<u8> {
     let Envelope { proposal, stamped } = envelope;
     pb::Envelope {
@@ -23,15 +23,12 @@ pub fn encode_envelope(envelope: &Envelope) -> Vec<u8> {
     .encode_to_vec()
 }
 
-/// Decodes a log payload.
-///
-/// # Errors
-/// [`DecodeError`] names what is wrong with the bytes.
+/// Decodes a log entry's payload.
 pub fn decode_envelope(bytes: &[u8]) -> Result<Envelope, DecodeError> {
     decode_envelope_from(Bytes::copy_from_slice(bytes))
 }
 
-/// As [`decode_envelope`], without the copy.
+/// Like [`decode_envelope`], but without copying the input.
 pub(crate) fn decode_envelope_from(bytes: Bytes) -> Result<Envelope, DecodeError> {
     let envelope: pb::Envelope = decode_versioned(bytes)?;
     let proposal = Proposal {
@@ -43,7 +40,7 @@ pub(crate) fn decode_envelope_from(bytes: Bytes) -> Result<Envelope, DecodeError
     Ok(Envelope { proposal, stamped: Timestamp::from_millis(envelope.stamped_ms) })
 }
 
-/// Encodes a proposal for the leader.
+/// Encodes a proposal for forwarding to the leader.
 pub fn encode_proposal(proposal: &Proposal) -> Vec<u8> {
     pb::Proposal {
         format: FORMAT,
@@ -55,10 +52,7 @@ pub fn encode_proposal(proposal: &Proposal) -> Vec<u8> {
     .encode_to_vec()
 }
 
-/// Decodes a proposal from a follower.
-///
-/// # Errors
-/// [`DecodeError`] names what is wrong with the bytes.
+/// Decodes a proposal that a follower forwarded.
 pub fn decode_proposal(bytes: &[u8]) -> Result<Proposal, DecodeError> {
     let proposal: pb::Proposal = decode_versioned(Bytes::copy_from_slice(bytes))?;
     Ok(Proposal {

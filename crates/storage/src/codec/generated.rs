@@ -1,4 +1,4 @@
-//! The conversions that `build/conversions.rs` writes from the schema.
+//! Conversions that the build script generates from the schema.
 
 #![allow(
     clippy::all,

@@ -1,4 +1,4 @@
-//! The head of a checkpoint.
+//! Encoding of the checkpoint head.
 
 use bytes::Bytes;
 use prost::Message;
@@ -8,20 +8,20 @@ use super::{DecodeError, decode_versioned};
 use crate::head::Head;
 use crate::schema::{self as pb, FORMAT};
 
-/// The packs of the state store that make up the checkpoint.
+/// Describes which packs in the state store make up the current checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CheckpointHead {
-    /// The checkpoint's number; 0 before the first one.
+    /// The checkpoint's number, or 0 before the first checkpoint.
     pub(crate) checkpoint: u64,
-    /// The last checkpoint that was written whole: older packs are not part of this one.
+    /// The last full checkpoint. Older packs are not part of this checkpoint.
     pub(crate) base: u64,
-    /// The records of the state.
+    /// Number of records in the state.
     pub(crate) records: u64,
-    /// The entries in the packs since the base: records, those that newer ones replace, and removals.
+    /// Number of entries in the packs since the base, including superseded entries and deletions.
     pub(crate) packed: u64,
-    /// The set digest of these packs, see `checkpoint/pack_key.rs`.
+    /// Digest of the set of packs since the base.
     pub(crate) packs: [u8; 32],
-    /// Place of the state in the log; absent before the first checkpoint.
+    /// The state's position in the Raft log, or `None` before the first checkpoint.
     pub(crate) head: Option<Head>,
 }
 

@@ -1,4 +1,4 @@
-//! Identities, policies and accounts, as far as they have another form in the schema.
+//! Manual schema conversions for identities, policies and accounts.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::DecodeError;
 use super::convert::{Field, InSchema, required};
 use crate::schema as pb;
 
-/// The account whose root a record names as its principal.
+/// Decodes a principal that must be an account's root user, and returns the account.
 fn root(principal: Option<pb::Principal>, field: Field) -> Result<AccountId, DecodeError> {
     match InSchema::from_schema(principal, field)? {
         Principal::Root(account) => Ok(account),
@@ -150,7 +150,7 @@ impl InSchema<pb::ManagedPolicy> for ManagedPolicy {
     }
 }
 
-/// The policy of an identity.
+/// An identity policy.
 impl InSchema<String> for Document {
     fn to_schema(&self) -> String {
         self.text().to_schema()
@@ -161,7 +161,7 @@ impl InSchema<String> for Document {
     }
 }
 
-/// The trust policy of a role.
+/// A role's trust policy.
 impl InSchema<Option<pb::Document>> for Document {
     fn to_schema(&self) -> Option<pb::Document> {
         Some(pb::Document { text: self.text().to_schema(), principals: named_principals(Some(self)) })
@@ -173,12 +173,12 @@ impl InSchema<Option<pb::Document>> for Document {
     }
 }
 
-/// The principals that a policy names, if there is one.
+/// Returns the principals that the policy names, or nothing if there is no policy.
 pub(super) fn named_principals(document: Option<&Document>) -> Vec<pb::NamedPrincipal> {
     document.into_iter().flat_map(Document::principals).map(InSchema::to_schema).collect()
 }
 
-/// The policy of a secret or a key: its text, and the principals that it names.
+/// A secret's or key's resource policy, stored as its text and the principals it names.
 impl InSchema<(Option<String>, Vec<pb::NamedPrincipal>)> for Option<Document> {
     fn to_schema(&self) -> (Option<String>, Vec<pb::NamedPrincipal>) {
         (self.as_ref().map(|document| document.text().to_schema()), named_principals(self.as_ref()))
@@ -206,7 +206,7 @@ impl InSchema<pb::NamedPrincipal> for (Arc<str>, UniqueId) {
     }
 }
 
-/// The user that a device is enabled for, and the time when it was.
+/// Stored as the user that an MFA device is enabled for and the time it was enabled.
 impl InSchema<(Option<String>, u64)> for Option<EnabledFor> {
     fn to_schema(&self) -> (Option<String>, u64) {
         (self.map(|enabled| enabled.user.to_schema()), self.map_or(0, |enabled| enabled.at.as_millis()))
@@ -218,7 +218,7 @@ impl InSchema<(Option<String>, u64)> for Option<EnabledFor> {
     }
 }
 
-/// The state of an account, and the end of the window of one that is closed.
+/// Stored as the account's state and, for a closed account, the end of its recovery window.
 impl InSchema<(i32, u64)> for AccountState {
     fn to_schema(&self) -> (i32, u64) {
         let (state, ends) = match self {

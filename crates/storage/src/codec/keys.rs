@@ -1,4 +1,4 @@
-//! Keys and what belongs to them, as far as they have another form in the schema.
+//! Manual schema conversions for KMS keys, grants and related types.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl InSchema<pb::EncryptionKey> for EncryptionKey {
     }
 }
 
-/// `None` for what the key of a cluster was before there were others: nothing.
+/// Returns `None` if all details have their defaults, as for a cluster's key from before other keys were supported.
 fn details_to(key: &EncryptionKey) -> Option<pb::KeyDetails> {
     let (policy, policy_principals) = key.policy.to_schema();
     let details = pb::KeyDetails {
@@ -163,7 +163,7 @@ impl InSchema<pb::RewrapJob> for RewrapJob {
     }
 }
 
-/// Days from one rotation to the next.
+/// The rotation period in days.
 impl InSchema<pb::SetRotation> for Option<u32> {
     fn to_schema(&self) -> pb::SetRotation {
         pb::SetRotation { period_days: *self }

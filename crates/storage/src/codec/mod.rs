@@ -1,11 +1,12 @@
-//! Domain types to bytes and back. The bytes are what the barrier seals; nothing here is written as it is.
+//! Encodes domain types to bytes and decodes them. The output is plaintext for the encryption barrier and is never
+//! written to disk as is.
 //!
-//! Decoding is strict: a format version or a field that this build does not know is refused, because a node that
-//! skipped a part which it does not understand would apply something else than its peers. These functions can decode
-//! everything that they encode: a command that only its proposer could read would stop every other node.
+//! Decoding is strict. An unknown format version or field is rejected, because a node that skipped it would apply
+//! something different from its peers. Everything that can be encoded must also decode: a command that only its
+//! proposer could read would stop every other node.
 //!
-//! Most conversions are written by `build/conversions.rs`, from the schema. Here are those of what has another form
-//! there than in `state`.
+//! The build script generates most conversions from the schema. The manual ones are for types whose shape in the schema
+//! differs from that in `state`.
 
 mod boot;
 mod convert;
@@ -41,38 +42,25 @@ pub(crate) use record::decode_record_from;
 
 use crate::schema::FORMAT;
 
-/// Bytes that are not what they should be.
+/// An error decoding a stored or forwarded message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// Not a message of the schema.
     #[error("not a message of the schema")]
     Protobuf(#[source] prost::DecodeError),
-    /// No format version in front.
     #[error("without a format version")]
     NoFormat,
-    /// A format of another version of this software.
     #[error("unknown format version {0}")]
     UnknownFormat(u64),
-    /// Fields that this version does not know, or not the one encoding of the known ones.
+    /// The message has unknown fields or is not canonically encoded.
     #[error("fields that this version does not know")]
     UnknownFields,
-    /// A part that must be there is not.
     #[error("{0} is missing")]
     Missing(&'static str),
-    /// A part of fixed length has another.
     #[error("{field} has {actual} bytes, not {expected}")]
-    Length {
-        /// The part.
-        field: &'static str,
-        /// Length by the schema.
-        expected: usize,
-        /// Length in the bytes.
-        actual: usize,
-    },
-    /// A part breaks the rule of its type.
+    Length { field: &'static str, expected: usize, actual: usize },
     #[error("{0} breaks the rule of its type")]
     Invalid(&'static str),
-    /// A record of another kind or number than its key.
+    /// The record's kind or ID does not match its key.
     #[error("the record is not the one of its key")]
     OtherRecord,
 }
@@ -83,15 +71,15 @@ pub(crate) fn decode_versioned<M: Message + Default>(bytes: Bytes) -> Result<M, 
     decode_exact(bytes)
 }
 
-/// Decodes a message and refuses what it would not write itself.
+/// Decodes a message, rejecting input that would not re-encode to the same length.
 pub(crate) fn decode_exact<M: Message + Default>(bytes: Bytes) -> Result<M, DecodeError> {
     let length = bytes.len();
     let message = M::decode(bytes).map_err(DecodeError::Protobuf)?;
-    // prost skips fields that it does not know; they are missing from the length then.
+    // prost skips unknown fields, so they show up as a shorter encoded length.
     if message.encoded_len() == length { Ok(message) } else { Err(DecodeError::UnknownFields) }
 }
 
-/// Reads field 1 before anything else, so that another format is named and not taken for damage.
+/// Checks field 1 first, so that an unknown format is reported as such and not as corruption.
 fn check_format(bytes: &[u8]) -> Result<(), DecodeError> {
     const FIELD_1_VARINT: u8 = 1 << 3;
     let Some((&FIELD_1_VARINT, mut rest)) = bytes.split_first() else { return Err(DecodeError::NoFormat) };

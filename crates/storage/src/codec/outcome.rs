@@ -1,4 +1,4 @@
-//! Outcomes: remembered under their proposal, and answered to the follower that forwarded it.
+//! Encoding of command outcomes, which are stored with their proposal and returned to the follower that forwarded it.
 
 use bytes::Bytes;
 use prost::Message;
@@ -10,15 +10,12 @@ use super::{DecodeError, decode_versioned};
 use crate::schema::outcome::Kind;
 use crate::schema::{self as pb, FORMAT};
 
-/// Encodes the leader's answer to a forwarded proposal.
+/// Encodes the leader's response to a forwarded proposal.
 pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
     pb::Answer { format: FORMAT, outcome: outcome.to_schema() }.encode_to_vec()
 }
 
-/// Decodes the leader's answer to a forwarded proposal.
-///
-/// # Errors
-/// [`DecodeError`] names what is wrong with the bytes.
+/// Decodes the leader's response to a forwarded proposal.
 pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, DecodeError> {
     let answer: pb::Answer = decode_versioned(Bytes::copy_from_slice(bytes))?;
     InSchema::from_schema(answer.outcome, "Answer.outcome")

@@ -1,4 +1,4 @@
-//! Quotas.
+//! Schema conversion for quotas.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ impl InSchema<pb::Quotas> for Quotas {
 
     fn from_schema(form: pb::Quotas, field: Field) -> Result<Self, DecodeError> {
         let set: Vec<SetQuota> = InSchema::from_schema(form.set, field)?;
-        // In the one order that is written, each once.
+        // Accept only the canonical form: sorted and without duplicates.
         if !set.is_sorted_by(|one, next| one.quota < next.quota) {
             return Err(DecodeError::Invalid("Quotas.set"));
         }

@@ -1,4 +1,4 @@
-//! Rotations and rotators, as far as they have another form in the schema.
+//! Manual schema conversions for rotations and rotators.
 
 use state::{Reach, RotationResult, RotatorKind};
 use types::{Timestamp, TlsMode};
@@ -8,7 +8,7 @@ use super::convert::{Field, InSchema, required};
 use crate::schema as pb;
 use crate::schema::rotator_terms::Kind;
 
-/// The end of a rotation, and how it came.
+/// When a rotation ended, and its result.
 impl InSchema<pb::RotationEnd> for (Timestamp, RotationResult) {
     fn to_schema(&self) -> pb::RotationEnd {
         pb::RotationEnd { at_ms: self.0.to_schema(), result: self.1.to_schema() }
@@ -53,7 +53,7 @@ impl InSchema<Option<Kind>> for RotatorKind {
     }
 }
 
-/// A mode that may be left open.
+/// An unset mode is stored as 0.
 impl InSchema<i32> for Option<TlsMode> {
     fn to_schema(&self) -> i32 {
         self.map_or(0, |mode| mode.to_schema())

@@ -1,4 +1,4 @@
-//! Secrets and their replicas, as far as they have another form in the schema.
+//! Manual schema conversions for secrets and their replicas.
 
 use std::sync::Arc;
 
@@ -69,7 +69,7 @@ impl InSchema<pb::Secret> for SecretRecord {
     }
 }
 
-/// The ARN of a secret's key, and what else it was called.
+/// Stored as the ARN of the secret's KMS key and the identifier that the caller used for it, if different.
 impl InSchema<(Option<String>, Option<String>)> for Option<KmsKeyId> {
     fn to_schema(&self) -> (Option<String>, Option<String>) {
         (self.as_ref().map(|key| key.arn.to_schema()), self.as_ref().and_then(|key| key.given.to_schema()))
@@ -91,7 +91,7 @@ impl InSchema<pb::Label> for (StagingLabel, VersionId) {
     }
 }
 
-/// A version that was read in the region of a replica.
+/// A version and the time it was last accessed in a replica's region.
 impl InSchema<pb::VersionEntry> for (u64, Timestamp) {
     fn to_schema(&self) -> pb::VersionEntry {
         pb::VersionEntry { part: self.0, last_accessed_ms: Some(self.1.as_millis()) }
@@ -102,7 +102,7 @@ impl InSchema<pb::VersionEntry> for (u64, Timestamp) {
     }
 }
 
-/// Wraps in the order in which they are written, and in no other.
+/// Accepts only wraps that are sorted by region, which is how they are written.
 impl InSchema<Vec<pb::RegionWrap>> for RegionWraps {
     fn to_schema(&self) -> Vec<pb::RegionWrap> {
         self.iter().map(InSchema::to_schema).collect()
@@ -117,7 +117,7 @@ impl InSchema<Vec<pb::RegionWrap>> for RegionWraps {
     }
 }
 
-/// `None` for nothing at all, which is what a command without replicas says.
+/// The default value, which a command without replicas has, is stored as `None`.
 impl InSchema<Option<pb::AddReplicas>> for AddReplicas {
     fn to_schema(&self) -> Option<pb::AddReplicas> {
         let replaced = self.force.iter().flatten().map(SecretArn::to_schema).collect();

@@ -1,4 +1,4 @@
-//! Everything that can be encoded, for property tests.
+//! Proptest strategies for every encodable type.
 
 mod accounts;
 mod audit_anchors;
@@ -43,7 +43,7 @@ pub(crate) fn record_kind() -> impl Strategy<Value = RecordKind> {
 }
 
 pub(crate) fn record_key() -> impl Strategy<Value = RecordKey> {
-    // Few numbers, so that keys meet; and all of them.
+    // Mix a small range, so that keys collide, with the full range.
     let number = || prop_oneof![0..3_u64, any::<u64>()];
     (record_kind(), number(), number()).prop_map(|(kind, id, part)| RecordKey { kind, id, part })
 }
@@ -616,7 +616,7 @@ fn proposal_result() -> impl Strategy<Value = ProposalResult> {
 }
 
 fn encryption_key() -> impl Strategy<Value = EncryptionKey> {
-    // All that an old record says, or all that there is.
+    // Either only the fields of an old record, or all fields.
     prop_oneof![1 => bare_key(), 4 => detailed_key()]
 }
 
@@ -708,7 +708,7 @@ fn rewrap_job() -> impl Strategy<Value = RewrapJob> {
     )
 }
 
-/// A record of each kind, with a key that it may have.
+/// Generates a record of any kind with a valid key for it.
 pub(crate) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
     let key = |kind, id, part| RecordKey { kind, id, part };
     prop_oneof![

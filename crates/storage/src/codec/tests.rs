@@ -63,7 +63,7 @@ proptest! {
 
     #[test]
     fn a_record_is_decoded_under_no_other_key((key, record) in strategies::record(), other in strategies::record_key()) {
-        // A version does not know its secret; the seal does.
+        // A version record does not store its secret's ID. The encryption barrier binds the two instead.
         let fits = other == key || (other == RecordKey { id: other.id, ..key } && key.kind == RecordKind::Version);
         let decoded = decode_record(other, &encode_record(&record));
         prop_assert_eq!(decoded.is_ok(), fits, "{:?}", decoded);
@@ -111,7 +111,7 @@ fn a_field_of_a_later_version_is_refused_at_every_depth() {
     bytes.extend_from_slice(&unknown);
     assert_eq!(decode_envelope(&bytes), Err(DecodeError::UnknownFields));
 
-    // Record.counters with a field 100 of its own.
+    // `Record.counters` with a nested field 100.
     let nested = [&[0x08, 1, 0x12, 3][..], &unknown].concat();
     assert_eq!(decode_record(counters(), &nested), Err(DecodeError::UnknownFields));
 }

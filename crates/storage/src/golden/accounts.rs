@@ -1,4 +1,4 @@
-//! Accounts of tenants.
+//! Golden tests for tenant accounts.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Anchors of the audit trail.
+//! Golden fixtures for audit trail anchors.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Authorities and certificates.
+//! Golden tests for certificate authorities and certificates.
 
 use std::sync::Arc;
 

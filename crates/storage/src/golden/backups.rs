@@ -1,4 +1,4 @@
-//! The schedule of backups.
+//! Golden tests for the backup schedule.
 
 use std::sync::Arc;
 

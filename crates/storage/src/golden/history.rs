@@ -1,4 +1,4 @@
-//! The history of changes of secrets.
+//! Golden tests for the change history of secrets.
 
 use std::sync::Arc;
 

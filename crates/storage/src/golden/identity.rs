@@ -1,4 +1,4 @@
-//! Identities and their changes.
+//! Golden fixtures for IAM identities and their changes.
 
 use std::sync::Arc;
 
@@ -149,7 +149,7 @@ fn managed_policy() -> ManagedPolicy {
     policy
 }
 
-/// Bindings of each kind of name to each kind of holder, beside the root's.
+/// Returns certificate bindings that cover the name and holder kinds other than those of the root binding.
 fn bindings() -> [(&'static str, Binding); 2] {
     let of_role = Holder::Role { role: role_id(), session: session_name() };
     let dns = Binding {
@@ -169,7 +169,7 @@ fn bindings() -> [(&'static str, Binding); 2] {
     [("dns-binding", dns), ("subject-binding", subject)]
 }
 
-/// A record of each kind, by the name of its golden file.
+/// Returns a record of each kind, with the name of its golden entry.
 pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
     let key = |kind, id| RecordKey { kind, id, part: 0 };
     let group = Group {
@@ -303,7 +303,7 @@ fn bare_provider_facts() -> ProviderFacts {
     }
 }
 
-/// Changes of what sessions begin with.
+/// Returns changes that affect sessions: revocation, MFA devices and OIDC providers.
 fn session_changes() -> Vec<(&'static str, IdentityChange)> {
     use IdentityChange as I;
     let of_device = |change| I::ChangeMfaDevice { serial: serial(), change };

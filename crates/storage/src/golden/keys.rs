@@ -1,4 +1,4 @@
-//! Keys, their aliases and grants, and their changes.
+//! Golden fixtures for KMS keys, aliases, grants and their changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -157,7 +157,7 @@ fn grant_terms() -> GrantTerms {
     }
 }
 
-/// Keys in all their states, by the names of their golden entries.
+/// Returns keys in every state, with the names of their golden entries.
 pub(super) fn key_records() -> Vec<(&'static str, EncryptionKey)> {
     let rotation = |at, kind| MaterialRotation { at, kind };
     let key = EncryptionKey {
@@ -205,7 +205,7 @@ pub(super) fn key_records() -> Vec<(&'static str, EncryptionKey)> {
     ]
 }
 
-/// Records of what belongs to keys.
+/// Returns all key-related records.
 pub(super) fn records_of_keys() -> Vec<(&'static str, RecordKey, Record)> {
     let key = |kind, id| RecordKey { kind, id, part: 0 };
     let alias = Alias {

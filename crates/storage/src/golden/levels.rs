@@ -1,4 +1,4 @@
-//! Levels.
+//! Golden tests for cluster levels.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Alarms, topics, metrics and usage.
+//! Golden tests for alarms, topics, metrics and usage.
 
 use std::sync::Arc;
 

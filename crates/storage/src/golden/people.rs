@@ -1,4 +1,4 @@
-//! Passwords, ended sessions, authors of versions, past rotations and conditional writes.
+//! Golden tests for passwords, revoked sessions, version authors, past rotations and conditional writes.
 
 use std::sync::Arc;
 

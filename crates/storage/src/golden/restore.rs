@@ -1,4 +1,4 @@
-//! Foundings.
+//! Golden tests for cluster epochs and resuming after a restore.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Rotations under way, and rotators.
+//! Golden fixtures and tests for rotation jobs and rotators.
 
 use std::sync::Arc;
 

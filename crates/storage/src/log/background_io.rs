@@ -1,4 +1,4 @@
-//! The thread that keeps slow file operations off the write path.
+//! Background thread that preallocates and deletes segment files, to keep these slow operations off the write path.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -17,7 +17,7 @@ enum Task {
     Remove(u32),
 }
 
-/// The writer's side of it. There are never more tasks than segments.
+/// The writer's handle to the housekeeper thread. The task queue never holds more tasks than there are segments.
 #[derive(Debug)]
 pub(super) struct Housekeeper {
     tasks: Sender<Task>,
@@ -25,7 +25,7 @@ pub(super) struct Housekeeper {
 }
 
 impl Housekeeper {
-    /// Starts the thread. It ends when this is dropped; `stop` cuts a spare file short.
+    /// Starts the thread, which exits when this handle is dropped. Setting `stop` aborts a preallocation in progress.
     pub(super) fn start(
         directory: Arc<Directory>,
         segment_bytes: u64,
@@ -40,18 +40,18 @@ impl Housekeeper {
         Ok((Self { tasks, spares }, thread))
     }
 
-    /// Has a file made for the next segment, ahead of its need.
+    /// Asks the thread to preallocate a file for the next segment.
     pub(super) fn order_spare(&self) {
         // If the thread is gone, `take_spare` reports it.
         let _ = self.tasks.send(Task::MakeSpare);
     }
 
-    /// The file that was ordered; `None` if it could not be made.
+    /// Waits for the requested spare file. Returns `None` if it could not be created.
     pub(super) fn take_spare(&self) -> Option<File> {
         self.spares.recv().ok().flatten()
     }
 
-    /// Deletes a segment. Opening finds and deletes those for which this came too late.
+    /// Schedules a segment for deletion. If the process exits first, the segment is deleted on the next open.
     pub(super) fn remove(&self, number: u32) {
         let _ = self.tasks.send(Task::Remove(number));
     }
@@ -65,7 +65,7 @@ fn keep_house(
     tasks: &Receiver<Task>,
     spares: &Sender<Option<File>>,
 ) {
-    // In order, and each only after the one before it: a gap would be corruption.
+    // Delete strictly in order, because a gap between segments would look like corruption.
     let mut doomed = VecDeque::new();
     for task in tasks {
         match task {
@@ -73,7 +73,7 @@ fn keep_house(
                 let spare = directory.make_spare(segment_bytes, stop).inspect_err(|error| {
                     tracing::warn!(error = error as &dyn std::error::Error, "cannot prepare the next log segment");
                 });
-                // A file that was cut short is of no use, and the writer does not wait for it.
+                // An aborted preallocation is useless, and the writer is not waiting for it.
                 let spare = spare.ok().filter(|_| !stop.load(Ordering::Relaxed));
                 let _ = spares.send(spare);
             }

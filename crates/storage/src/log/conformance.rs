@@ -1,4 +1,4 @@
-//! The conformance suite for every [`LogStore`].
+//! Conformance suite for [`LogStore`] implementations.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::io;
@@ -10,15 +10,15 @@ use types::{NodeId, limits};
 
 use super::{Done, LogEntry, LogId, LogState, LogStore, Payload, Vote};
 
-/// Time for an event that must come.
+/// How long to wait for an expected callback.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 type Case = fn(&dyn LogStore);
 
-/// Runs all cases, each on a store that `fresh` makes.
+/// Runs all cases, each on a new store from `fresh`.
 ///
 /// # Panics
-/// When the store breaks a promise.
+/// If the store violates its contract.
 pub fn run(mut fresh: impl FnMut() -> Box<dyn LogStore>) {
     const CASES: [Case; 12] = [
         new_log_is_empty,
@@ -39,7 +39,7 @@ pub fn run(mut fresh: impl FnMut() -> Box<dyn LogStore>) {
     }
 }
 
-/// An entry of leader 1.
+/// Returns an entry whose leader is node 1.
 pub(super) fn entry(term: u64, index: u64, payload: &[u8]) -> LogEntry {
     LogEntry { id: id(term, index), payload: Payload::Command(Bytes::copy_from_slice(payload)) }
 }
@@ -56,7 +56,7 @@ pub(super) fn vote(term: u64) -> Vote {
     Vote { term, node: NodeId(2), committed: term.is_multiple_of(2) }
 }
 
-/// Collects how changes ended, by number.
+/// Collects the results of numbered completion callbacks.
 #[derive(Debug)]
 pub(super) struct Endings {
     sender: Sender<(usize, io::Result<()>)>,
@@ -78,28 +78,28 @@ impl Endings {
         self.receiver.recv_timeout(PATIENCE).unwrap()
     }
 
-    /// The results that have come by now.
+    /// Returns the results received so far, without blocking.
     #[cfg(test)]
     pub(super) fn ready(&self) -> Vec<(usize, io::Result<()>)> {
         self.receiver.try_iter().collect()
     }
 }
 
-/// Appends, and waits until it is durable.
+/// Appends entries and waits until they are durable.
 pub(super) fn append(log: &dyn LogStore, entries: Vec<LogEntry>) -> io::Result<()> {
     let endings = Endings::new();
     log.append(entries, endings.done(0));
     endings.next().1
 }
 
-/// Saves a vote, and waits until it is durable.
+/// Saves a vote and waits until it is durable.
 pub(super) fn save_vote(log: &dyn LogStore, vote: Vote) -> io::Result<()> {
     let endings = Endings::new();
     log.save_vote(vote, endings.done(0));
     endings.next().1
 }
 
-/// All that a log says.
+/// Returns the log's state and all its entries.
 pub(super) fn content(log: &dyn LogStore) -> (LogState, Vec<LogEntry>) {
     (log.state(), log.read(0..u64::MAX, usize::MAX).unwrap())
 }

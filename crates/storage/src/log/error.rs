@@ -1,93 +1,66 @@
-//! Errors of the log.
+//! Log store errors.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A log that cannot be opened, read or written.
+/// An error opening, reading or writing the log.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum LogError {
-    /// A file operation failed.
     #[error("cannot {action} {}", path.display())]
-    Io {
-        /// The operation that failed.
-        action: &'static str,
-        /// On which file.
-        path: PathBuf,
-        /// The error of the system.
-        source: Arc<io::Error>,
-    },
-    /// Another process has the directory open.
+    Io { action: &'static str, path: PathBuf, source: Arc<io::Error> },
     #[error("{} is in use by another process", .0.display())]
     Locked(PathBuf),
-    /// The content of the file is not what was written.
+    /// A segment's contents differ from what was written.
     #[error("log segment {segment} is corrupt at byte {offset}, in or after frame {sequence}: {what}")]
     Corrupt {
-        /// The segment's number.
         segment: u32,
-        /// Bytes from the start of the file.
+        /// Byte offset in the file.
         offset: u64,
-        /// The frame that was expected there.
+        /// Sequence number of the frame expected at that offset.
         sequence: u64,
-        /// The fault.
+        /// Description of the corruption.
         what: &'static str,
     },
-    /// An entry that the log has cannot be read, or is not what was written.
+    /// An entry in the log is unreadable or corrupt.
     #[error("cannot read log entry {index} in segment {segment} at byte {offset}")]
     Entry {
-        /// The entry's index.
         index: u64,
-        /// The segment's number.
         segment: u32,
-        /// Bytes from the start of the file to the sector where the entry starts.
+        /// Byte offset of the sector in which the entry starts.
         offset: u64,
-        /// The error of the system.
         source: Arc<io::Error>,
     },
-    /// The segment belongs to another cluster or node.
     #[error("log segment {segment} belongs to another cluster or node")]
-    Foreign {
-        /// The segment's number.
-        segment: u32,
-    },
-    /// The segment was written in a format that this version does not know.
+    Foreign { segment: u32 },
     #[error("log segment {segment} has format version {version}, which is not supported")]
     Version {
-        /// The segment's number.
         segment: u32,
-        /// The version that its header names.
+        /// The version in the segment's header.
         version: u32,
     },
-    /// Entries that do not continue the log.
+    /// The appended entries are not contiguous with the log.
     #[error("entry {found} does not continue a log that ends before {expected}")]
-    Hole {
-        /// The index that must come next.
-        expected: u64,
-        /// The index that was given.
-        found: u64,
-    },
-    /// An entry that no segment can hold.
+    Hole { expected: u64, found: u64 },
+    /// An entry exceeds the maximum frame size.
     #[error("entry {index} is too large for the log: {bytes} bytes, at most {limit}")]
     TooLarge {
-        /// The entry's index.
         index: u64,
-        /// The bytes of its frame.
+        /// Size of the entry's frame.
         bytes: usize,
-        /// The most that a frame may have.
+        /// Maximum frame size.
         limit: usize,
     },
-    /// A truncation of what is purged.
+    /// A truncation reaches into the purged part of the log.
     #[error("the log is purged up to {purged} and cannot be truncated after {index}")]
     Purged {
-        /// The purge point.
         purged: u64,
-        /// The last index that was to stay.
+        /// The last index that the truncation would have kept.
         index: u64,
     },
-    /// A size that the options must not have.
     #[error("log options: {0}")]
     Options(&'static str),
-    /// The writer broke a rule of its own; a fault of the program.
+    /// The writer violated an internal invariant. This is a bug.
     #[error("the log's writer stopped: {0}")]
     Writer(&'static str),
 }

@@ -1,4 +1,4 @@
-//! Frames: one change of the log each.
+//! Log frame encoding. Each frame holds one change to the log.
 
 use bytes::{Buf, BufMut, Bytes, TryGetError};
 use types::NodeId;
@@ -6,39 +6,39 @@ use types::NodeId;
 use super::sector::Batch;
 use super::{LogEntry, LogId, Payload, Vote};
 
-/// Bytes before a frame's body: magic, version, kind, length, sequence, CRC of the body, CRC of the header.
+/// Size of a frame header: magic, version, kind, length, sequence number, body CRC and header CRC.
 pub(super) const HEADER_BYTES: usize = 24;
-/// Bytes of an entry's body beside its payload: kind of payload and log id.
+/// Size of an entry's body without its payload: the payload kind and the log ID.
 const ENTRY_FIXED_BYTES: usize = 1 + LOG_ID_BYTES;
 const LOG_ID_BYTES: usize = 24;
 const VOTE_BYTES: usize = 17;
-/// Bytes of the longest body without a payload, a preamble's.
+/// Maximum size of a body without its payload. The preamble has the largest one.
 const FIXED_LIMIT: usize = 3 + VOTE_BYTES + 2 * LOG_ID_BYTES + 8;
-/// Bytes of a frame that notes the committed id.
+/// Size of a frame that records the commit ID.
 pub(super) const COMMITTED_FRAME_BYTES: usize = HEADER_BYTES + LOG_ID_BYTES;
-/// Bytes of the longest preamble.
+/// Maximum size of a preamble frame.
 pub(super) const PREAMBLE_FRAME_LIMIT: usize = HEADER_BYTES + FIXED_LIMIT;
 const MAGIC: u16 = 0x6C43;
 const VERSION: u8 = 1;
 
-/// One change of the log. The numbers of the kinds are part of the format.
+/// One change to the log. The kind numbers are part of the on-disk format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Record {
-    /// 1: an entry.
+    /// Kind 1: a log entry.
     Entry(LogEntry),
-    /// 2: the vote.
+    /// Kind 2: the vote.
     Vote(Vote),
-    /// 3: the entries from this index on are dropped.
+    /// Kind 3: removes the entries from this index on.
     Truncate(u64),
-    /// 4: the entries up to this one are dropped.
+    /// Kind 4: removes the entries up to and including this one.
     Purge(LogId),
-    /// 5: the entries up to this one are committed.
+    /// Kind 5: marks the entries up to and including this one as committed.
     Committed(LogId),
-    /// 6: what the segments before it amount to, at the start of a segment.
+    /// Kind 6: starts a segment and summarizes the earlier ones.
     Preamble(Preamble),
 }
 
-/// The facts that older segments would tell.
+/// The state that replaying all earlier segments would produce.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Preamble {
     pub(super) vote: Option<Vote>,
@@ -48,27 +48,27 @@ pub(super) struct Preamble {
     pub(super) next: u64,
 }
 
-/// A frame that was read.
+/// A decoded frame.
 #[derive(Debug)]
 pub(super) struct Frame {
     pub(super) sequence: u64,
     pub(super) record: Record,
-    /// Bytes of the whole frame.
+    /// Size of the frame, including its header.
     pub(super) bytes: usize,
 }
 
-/// Bytes of an entry's frame.
+/// Returns the size of the frame for an entry with the given payload size.
 pub(super) const fn entry_frame_bytes(payload_bytes: usize) -> usize {
     HEADER_BYTES + ENTRY_FIXED_BYTES + payload_bytes
 }
 
-/// Bytes of payload in an entry whose frame has so many bytes.
+/// Returns the payload size of an entry with the given frame size.
 pub(super) const fn payload_bytes(frame_bytes: usize) -> usize {
     frame_bytes.saturating_sub(entry_frame_bytes(0))
 }
 
 impl Record {
-    /// Bytes of the frame; of a preamble the most.
+    /// Returns the encoded size of the frame. For a preamble, this is an upper bound.
     pub(super) fn frame_bytes(&self) -> usize {
         match self {
             Self::Entry(entry) => entry_frame_bytes(entry.payload.bytes().len()),
@@ -86,7 +86,7 @@ impl Record {
         let (kind, payload) = self.encode_fixed(&mut rest);
         let used = FIXED_LIMIT - rest.len();
         let fixed = &fixed[..used];
-        // The log refuses entries that do not fit into a segment, and a segment has less than 4 GiB.
+        // Cannot overflow: the log rejects entries that exceed a segment, and segments are smaller than 4 GiB.
         let length = u32::try_from(fixed.len() + payload.len()).unwrap_or(u32::MAX);
         let body_crc = crc32c::crc32c_append(crc32c::crc32c(fixed), payload);
 
@@ -183,14 +183,14 @@ impl Record {
     }
 }
 
-/// Returns whether the header of a frame is at the start of `data`.
+/// Returns whether `data` starts with a valid frame header.
 pub(super) fn has_header(data: &[u8]) -> bool {
     let Some(header) = data.first_chunk::<HEADER_BYTES>() else { return false };
     let (covered, crc) = header.split_at(HEADER_BYTES - 4);
     covered.starts_with(&MAGIC.to_le_bytes()) && crc == crc32c::crc32c(covered).to_le_bytes()
 }
 
-/// Reads the frame at the start of `data`; `None` where only zeros are left, the padding of a batch.
+/// Decodes the frame at the start of `data`. Returns `None` if only the batch's zero padding remains.
 pub(super) fn decode(data: &[u8]) -> Result<Option<Frame>, &'static str> {
     let Some((header, rest)) = data.split_at_checked(HEADER_BYTES) else {
         return if data.iter().all(|b| *b == 0) { Ok(None) } else { Err("bytes after the last frame of a batch") };

@@ -1,4 +1,4 @@
-//! The place of each entry, and the newest payloads.
+//! In-memory index of log entry locations, with a cache of the newest payloads.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -8,16 +8,16 @@ use types::NodeId;
 use super::frame::payload_bytes;
 use super::{LogEntry, LogId, Payload};
 
-/// The place of an entry.
+/// Where an entry is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Place {
-    /// The entry is not on disk yet; the number tells it from another entry that had the same index.
+    /// Not on disk yet. The ticket distinguishes the entry from an earlier, truncated one with the same index.
     Queued { ticket: u64 },
-    /// In this segment, so many bytes of frames from the segment's start.
+    /// On disk. `offset` counts frame bytes from the start of the segment, excluding sector headers.
     Written { segment: u32, offset: u32 },
 }
 
-/// An entry without its payload.
+/// An entry's metadata, without its payload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot {
     term: u64,
@@ -26,7 +26,7 @@ pub(super) struct Slot {
     pub(super) place: Place,
 }
 
-/// An entry to be read from disk.
+/// An entry that must be read from disk.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Wanted {
     pub(super) id: LogId,
@@ -35,10 +35,10 @@ pub(super) struct Wanted {
     pub(super) frame_bytes: u32,
 }
 
-/// The entries after the purge point.
+/// Indexes the entries after the purge point.
 ///
-/// The cache holds the payloads of the last entries without a gap: all that are not written, and of those that are
-/// as many as fit.
+/// The cache holds the payloads of a contiguous suffix of the log: all unwritten entries, and as many written ones as
+/// fit.
 #[derive(Debug)]
 pub(super) struct Index {
     first: u64,
@@ -50,17 +50,17 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// An empty log whose next entry has the index `next`.
+    /// Creates an empty index whose next entry will be `next`.
     pub(super) fn new(next: u64, cache_limit: usize) -> Self {
         Self { first: next, slots: VecDeque::new(), bytes: 0, cache: VecDeque::new(), cache_bytes: 0, cache_limit }
     }
 
-    /// The index of the first entry, or of the next if there is none.
+    /// Returns the index of the first entry, or of the next one if the log is empty.
     pub(super) fn first(&self) -> u64 {
         self.first
     }
 
-    /// The index after the last entry.
+    /// Returns the index after the last entry.
     pub(super) fn next(&self) -> u64 {
         self.first + self.slots.len() as u64
     }
@@ -70,7 +70,7 @@ impl Index {
         Some(LogId { term: slot.term, leader: slot.leader, index: self.next() - 1 })
     }
 
-    /// Bytes of all frames.
+    /// Returns the total size of all frames.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -85,7 +85,7 @@ impl Index {
         self.trim_cache();
     }
 
-    /// Notes where an entry was written, if it is still the same.
+    /// Records where an entry was written, unless it has since been removed or replaced.
     pub(super) fn set_written(&mut self, index: u64, ticket: u64, segment: u32, offset: u32) {
         let slot = index.checked_sub(self.first).and_then(|at| self.slots.get_mut(usize::try_from(at).ok()?));
         if let Some(slot) = slot
@@ -95,7 +95,7 @@ impl Index {
         }
     }
 
-    /// Lets go of the oldest payloads beyond the limit that are on disk.
+    /// Evicts the oldest written payloads until the cache is within its limit.
     pub(super) fn trim_cache(&mut self) {
         while self.cache_bytes > self.cache_limit {
             let Some(slot) = self.slots.get(self.slots.len() - self.cache.len()) else { break };
@@ -107,7 +107,7 @@ impl Index {
         }
     }
 
-    /// Drops the entries from `next` on. With a `next` before the first entry the log goes on from there.
+    /// Removes the entries from `next` on. If `next` is before the first entry, the log continues at `next`.
     pub(super) fn truncate(&mut self, next: u64) {
         while next < self.next() {
             let Some(slot) = self.slots.pop_back() else { break };
@@ -119,7 +119,7 @@ impl Index {
         self.first = self.first.min(next);
     }
 
-    /// Drops the entries before `first`. With a `first` beyond the end the log goes on from there.
+    /// Removes the entries before `first`. If `first` is past the end, the log continues at `first`.
     pub(super) fn purge(&mut self, first: u64) {
         while self.first < first {
             let Some(slot) = self.slots.pop_front() else { break };
@@ -133,8 +133,8 @@ impl Index {
         self.first = self.first.max(first);
     }
 
-    /// The entries of `range` as far as `max_bytes` of payload go, at least one: first those that must be read from
-    /// disk, then the others.
+    /// Looks up the entries in `range`, up to `max_bytes` of payload but at least one. Returns those that must be read
+    /// from disk and the cached ones that follow them.
     pub(super) fn collect(&self, range: Range<u64>, max_bytes: usize) -> (Vec<Wanted>, Vec<LogEntry>) {
         let (mut wanted, mut cached) = (Vec::new(), Vec::new());
         let at = |index: u64| usize::try_from(index.clamp(self.first, self.next()) - self.first).unwrap_or(usize::MAX);

@@ -1,4 +1,4 @@
-//! The log without a disk, for tests of what is above it and as the model of the one that has a disk.
+//! An in-memory log, for testing higher layers and as the reference model for the on-disk log.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,7 +10,7 @@ use types::limits;
 use super::frame::entry_frame_bytes;
 use super::{Done, LogEntry, LogError, LogId, LogState, LogStore, Vote};
 
-/// A [`LogStore`] in memory: every change is done when the call returns, on the caller's thread.
+/// An in-memory [`LogStore`]. Every change completes on the caller's thread before the call returns.
 #[derive(Debug, Default)]
 pub struct MemoryLog {
     content: Mutex<Content>,
@@ -25,7 +25,6 @@ struct Content {
 }
 
 impl MemoryLog {
-    /// An empty log.
     pub fn new() -> Self {
         Self::default()
     }
@@ -61,7 +60,7 @@ impl LogStore for MemoryLog {
     fn append(&self, entries: Vec<LogEntry>, done: Done) {
         let mut content = self.lock();
         let result = content.append(entries);
-        // Under the lock, so that callers on several threads are told in order.
+        // Call back under the lock, so that concurrent callers are notified in order.
         done(result.map_err(Into::into));
     }
 

@@ -1,38 +1,45 @@
-//! The Raft log: entries and vote in append-only segment files, one fdatasync a batch.
+//! The Raft log. Entries and the vote are stored in append-only segment files, with one fdatasync per batch.
 //!
-//! # The file
-//! A segment is preallocated and zero-filled, and is a run of 512-byte sectors. Sector 0 names the format,
-//! the cluster, the node, the segment and its first frame. After it come **batches**: a batch is what the
-//! writer wrote and synced at once, and it starts at a sector boundary. Each sector of a batch holds its CRC,
-//! the number of sectors of the batch that follow it, and 504 bytes of the batch's frames. The CRC covers also
-//! the segment, the sector's place in it and the sequence of the batch's first frame. A frame has magic, format
-//! version, kind, length, sequence (one more for each frame, across segments), a CRC of its header and one of
-//! its body. The sectors tell what was written from what was not; the frames are checked whenever an entry is
-//! read on its own. The first batch of a segment is its preamble: vote, purge point, committed id and the end of the
-//! log up to there, so that older segments can go and none of those that must not can be missing. The next segment is
-//! prepared as the file `spare`; it gets its name when header and preamble are durable in it, so they are never torn.
+//! # File format
+//! A segment is a preallocated, zero-filled sequence of 512-byte sectors. Sector 0 identifies the format, cluster,
+//! node, segment and first frame. It is followed by **batches**. A batch is what the writer writes and syncs at once,
+//! and starts at a sector boundary.
 //!
-//! # What may be cut from the tail
-//! The writer writes a batch only after the one before it was synced, and acknowledges a batch only after its
-//! sync. So at most one batch, the last, is unacknowledged, and all of the file behind it is zero. A disk writes
-//! whole sectors: after a crash each sector of that batch is new or still zero, in any combination. Hence
-//! opening reads a sector as one of three: written (its CRC fits), never written (512 zeros), or damaged. No
-//! written sector is all zero or one bit away from it, for each has a marker byte with four bits set. Then:
+//! Each sector of a batch holds a CRC, the number of sectors that follow it in the batch, and 504 bytes of frame data.
+//! The CRC also covers the segment number, the sector's position and the sequence number of the batch's first frame. A
+//! frame has a magic number, format version, kind, length, sequence number (consecutive across segments), header CRC
+//! and body CRC. The sector CRCs distinguish written from unwritten data, and the frame CRCs are checked whenever an
+//! entry is read individually.
 //!
-//! * all sectors of a batch written: it is kept, acknowledged or not;
-//! * some never written, in the last segment but not its preamble, every other sector after them of the *same* batch
-//!   or zero: the batch was torn before its sync and is cut. Its sectors are zeroed and synced before anything is written;
-//! * everything else is corruption: a damaged sector, a torn batch with another batch or segment behind it, a
-//!   frame that does not parse, a sequence that does not continue, bytes where nothing was ever written.
+//! The first batch of a segment is its preamble: the vote, purge point, commit ID and end of the log at that point. It
+//! allows older segments to be deleted, and reveals when a segment that is still needed is missing. The next segment is
+//! prepared as the file `spare` and renamed only once its header and preamble are durable, so those are never torn.
 //!
-//! A flipped bit is therefore never taken for a torn write, not even in the last batch. The price is that a disk
-//! which tears *inside* a 512-byte sector makes a log that is refused; then the node rejoins, and loses nothing
-//! that the cluster holds. What this cannot see is a last batch that vanished whole, every sector back to zero, or a
-//! last segment that was deleted: a disk that lied about a sync, or an old copy of the directory. The boot counter that
-//! peers remember is for that.
+//! # Recovering from torn writes
+//! The writer starts a batch only after the previous one was synced, and acknowledges a batch only after its own sync.
+//! Therefore at most the last batch is unacknowledged, and the rest of the file after it is zero. Disks write sectors
+//! atomically, so after a crash each sector of that batch is either new or still zero, in any combination.
 //!
-//! A whole batch that opening found is written again before its sync: after a failed sync the kernel may hold
-//! pages that it calls clean and the disk does not have.
+//! Recovery classifies each sector as written (its CRC matches), blank (512 zeros) or damaged. A written sector
+//! contains a marker byte with four bits set, so it is never all zero or one bit flip away from it. Then:
+//!
+//! * If all sectors of a batch are written, the batch is kept, whether or not it was acknowledged.
+//! * If some are blank, the batch is in the last segment and is not its preamble, and every later sector is blank or
+//!   belongs to the *same* batch, then the batch was torn before its sync and is discarded. Its sectors are zeroed and
+//!   synced before anything else is written.
+//! * Anything else is corruption: a damaged sector, a torn batch followed by another batch or segment, a frame that
+//!   does not parse, a gap in the sequence numbers, or data where nothing was written.
+//!
+//! A bit flip is therefore never mistaken for a torn write, even in the last batch. In exchange, a disk that tears a
+//! write *within* a 512-byte sector leaves a log that fails to open. The node then rejoins, and loses nothing that the
+//! cluster holds.
+//!
+//! Recovery cannot detect a last batch whose sectors all reverted to zero, or a deleted last segment. Those result from
+//! a disk that lied about a sync or from an old copy of the directory, and are caught by the boot counter that peers
+//! remember.
+//!
+//! Recovery rewrites the last complete batch before syncing it, because after a failed sync the kernel may hold pages
+//! that are marked clean but never reached the disk.
 
 mod background_io;
 #[cfg(any(test, feature = "testing"))]
@@ -68,41 +75,39 @@ pub use salvage::salvage;
 pub use segment_log::{Appender, LogOptions, SegmentLog};
 pub use sync_metrics::observe_syncs;
 
-/// The place of an entry in the log, and the leader that put it there.
+/// Identifies a log entry by its position and the leader that appended it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogId {
-    /// The leader's term.
+    /// The leader's Raft term.
     pub term: u64,
-    /// The leader.
     pub leader: NodeId,
-    /// The position, counted from zero.
+    /// Zero-based position in the log.
     pub index: u64,
 }
 
-/// The newest candidate or leader that this node promised to follow.
+/// This node's Raft vote: the latest candidate or leader that it has agreed to follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Vote {
-    /// The term of the promise.
+    /// The Raft term of the vote.
     pub term: u64,
-    /// The candidate.
     pub node: NodeId,
-    /// True if a quorum has granted the vote: the node is a leader, not a candidate.
+    /// Whether a quorum has granted the vote, which makes `node` the leader rather than a candidate.
     pub committed: bool,
 }
 
-/// The content of an entry: bytes that the caller has encoded and sealed.
+/// The content of a log entry, already encoded and encrypted by the caller.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Payload {
-    /// Nothing: a leader's first entry.
+    /// The no-op entry that a new leader appends.
     Blank,
-    /// A change of the membership.
+    /// A membership change.
     Membership(Bytes),
     /// A command for the state machine.
     Command(Bytes),
 }
 
 impl Payload {
-    /// The bytes; none for a blank.
+    /// Returns the payload's bytes, which are empty for a blank entry.
     pub fn bytes(&self) -> &[u8] {
         match self {
             Self::Blank => &[],
@@ -121,16 +126,13 @@ impl fmt::Debug for Payload {
     }
 }
 
-/// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
-    /// The place.
     pub id: LogId,
-    /// The content.
     pub payload: Payload,
 }
 
-/// The log as it stands, with what is not durable yet.
+/// The current state of the log, including changes that are not durable yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogState {
     /// The last saved vote.
@@ -139,69 +141,71 @@ pub struct LogState {
     pub purged: Option<LogId>,
     /// The last entry, or the purge point when there is none after it.
     pub last: Option<LogId>,
-    /// Bytes that the entries after the purge point take in the file.
+    /// Total frame size of the entries after the purge point.
     pub bytes: u64,
 }
 
-/// Told once how a piece of IO ended.
+/// Callback that receives the result of an I/O operation.
 ///
-/// It runs on the writer's thread: it must not block and must neither call nor drop the store.
+/// It runs on the writer thread, so it must not block and must not call or drop the store.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// A durable log of entries, with the vote in the same order of IO.
+/// A durable log of Raft entries. The vote shares the same I/O order as the entries.
 ///
 /// # Correctness
-/// All changes go through one queue. `done` is called in the order of submission, with `Ok` only when the
-/// change and all before it are on disk. After a failed write or sync every later change fails: the store is not
-/// to be used again, and the process ends. Changes are visible to readers when the call returns. A call that makes a
-/// change blocks while the queue is full.
+/// All changes go through one queue. `done` callbacks run in submission order, and receive `Ok` only once the change
+/// and all earlier ones are durable. After a failed write or sync, every later change fails: the store must not be used
+/// again, and the process exits. A change is visible to readers as soon as the call returns. Calls that make a change
+/// block while the queue is full.
 pub trait LogStore: Send + Sync {
-    /// Appends entries that continue the log without a hole. If they do not, or one is too large, none is appended.
+    /// Appends entries, which must be contiguous with the log. If there is a gap or an entry is too large, none is
+    /// appended.
     fn append(&self, entries: Vec<LogEntry>, done: Done);
 
-    /// Saves the vote.
     fn save_vote(&self, vote: Vote, done: Done);
 
-    /// The entries of `range` that the log has, from the first of them on; as many as fit in `max_bytes` of
-    /// payload, but at least one.
+    /// Returns the entries in `range` that the log contains, starting with the first. Stops at `max_bytes` of payload,
+    /// but returns at least one.
     ///
     /// # Errors
-    /// A file that cannot be read, or whose checksums do not fit.
+    /// Fails if a file cannot be read or a checksum does not match.
     fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<LogEntry>>;
 
-    /// Drops the entries after `last`; with `None` all that are not purged. It does not wait for the disk: no later
-    /// change is durable before it.
+    /// Removes the entries after `last`, or all unpurged entries if it is `None`. Does not wait for the disk, but no
+    /// later change becomes durable before this one.
     ///
     /// # Errors
-    /// The store has failed, or `last` is before the purge point.
+    /// Fails if the store has failed or `last` is before the purge point.
     fn truncate_after(&self, last: Option<u64>) -> io::Result<()>;
 
-    /// Drops the entries up to `up_to`. One beyond the end leaves an empty log that goes on after it; one before the
-    /// purge point changes nothing. It does not wait for the disk: files go when the purge is on it.
+    /// Removes the entries up to and including `up_to`. If that is past the end, the log becomes empty and continues
+    /// after it. If it is before the purge point, nothing changes. Does not wait for the disk; files are deleted once
+    /// the purge is durable.
     ///
     /// # Errors
-    /// The store has failed.
+    /// Fails if the store has failed.
     fn purge(&self, up_to: LogId) -> io::Result<()>;
 
-    /// Begins a new file, so that those before it go as soon as all that is in them is purged. It does not wait for the
-    /// disk, and does nothing where there is no space for a file.
+    /// Starts a new segment, so that the earlier ones can be deleted as soon as all their entries are purged. Does not
+    /// wait for the disk, and does nothing if there is no space for a new file.
     ///
     /// # Errors
-    /// The store has failed.
+    /// Fails if the store has failed.
     fn roll(&self) -> io::Result<()>;
 
-    /// The index before which no entry is on disk: also none that was purged or replaced, whose file is still there.
+    /// Returns an index below which no entry remains on disk. Purged and replaced entries count as long as their file
+    /// exists.
     fn on_disk_from(&self) -> u64;
 
-    /// The log's ends and the vote.
+    /// Returns the log's bounds and the vote.
     fn state(&self) -> LogState;
 
-    /// Notes the last committed entry. It reaches the disk with the next batch, without a sync of its own.
+    /// Records the last committed entry. It is written with the next batch and causes no sync of its own.
     fn save_committed(&self, committed: LogId);
 
-    /// The last committed entry that was noted; never beyond the end of the log after opening.
+    /// Returns the last recorded commit ID. After opening, it is never past the end of the log.
     fn committed(&self) -> Option<LogId>;
 
-    /// The reason why the store has failed for good, if it has.
+    /// Returns the error that made the store fail permanently, if any.
     fn failed(&self) -> Option<LogError>;
 }

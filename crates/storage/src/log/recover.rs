@@ -1,4 +1,4 @@
-//! Opening: what the segments hold, by the rules that [`super`] states.
+//! Log recovery: replays the segments on open, discards a torn last batch, and reports corruption.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,30 +9,31 @@ use super::index::{Index, Place as EntryPlace};
 use super::sector::{self, DATA_BYTES, Place, SECTOR_BYTES, Sector};
 use super::segment::{Directory, FIRST_BATCH, Segment, byte_of};
 
-/// A log that was found.
+/// The state of a recovered log.
 #[derive(Debug)]
 pub(super) struct Recovered {
     pub(super) index: Index,
-    /// Vote, purge point and end of the log, and the committed id.
+    /// The vote, purge point, commit ID and end of the log.
     pub(super) state: Preamble,
-    /// Oldest first; the last is the one to write to.
+    /// Oldest first. The last one is the active segment.
     pub(super) segments: Vec<Kept>,
     /// The sector of the last segment at which the next batch starts.
     pub(super) next_sector: usize,
     pub(super) next_sequence: u64,
 }
 
-/// A segment with entries that may still count.
+/// A segment that may still contain live entries.
 #[derive(Clone, Debug)]
 pub(super) struct Kept {
     pub(super) segment: Arc<Segment>,
-    /// The highest index of an entry that was ever written to it.
+    /// The highest entry index ever written to the segment.
     pub(super) highest: Option<u64>,
-    /// The lowest one, as the file was found; what is written later is known to [`super::shared::Shared`].
+    /// The lowest entry index found during recovery. [`super::shared::Shared`] tracks later writes.
     pub(super) lowest: Option<u64>,
 }
 
-/// Reads the log of `directory`; `None` if it has no segment. Nothing is changed before all of it was found good.
+/// Recovers the log in `directory`, or returns `None` if it has no segments. Modifies nothing until the whole log has
+/// been validated.
 pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Option<Recovered>, LogError> {
     let numbers = directory.segments()?;
     let (Some(first), Some(last)) = (numbers.first().copied(), numbers.last().copied()) else { return Ok(None) };
@@ -64,7 +65,7 @@ pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Optio
     }))
 }
 
-/// The end of what was written to a segment, in sectors.
+/// The end of a segment's written data, as sector ranges.
 #[derive(Debug, Default)]
 struct Tail {
     last_batch: Range<usize>,
@@ -72,7 +73,7 @@ struct Tail {
 }
 
 impl Tail {
-    /// Makes the last batch durable and clears a torn one away.
+    /// Zeroes a torn batch, if any, and makes the last complete batch durable.
     fn repair(&self, segment: &Segment, sectors: &[u8]) -> Result<(), LogError> {
         if !self.torn.is_empty() {
             tracing::warn!(
@@ -96,17 +97,17 @@ fn corrupt(segment: u32, offset: u64, sequence: u64, what: &'static str) -> LogE
     LogError::Corrupt { segment, offset, sequence, what }
 }
 
-/// The sectors of the batch at a place.
+/// The sectors occupied by the batch at a given position.
 #[derive(Debug, PartialEq, Eq)]
 enum Extent {
-    /// Nothing from here to the end of the segment.
+    /// The rest of the segment is blank.
     Nothing,
     Whole(Range<usize>),
-    /// Some of them were never written, and nothing is behind them.
+    /// Some of the batch's sectors are blank, and so is everything after it.
     Torn(Range<usize>),
 }
 
-/// Finds the batch that starts at `start`, or the sector that is wrong and why.
+/// Finds the batch that starts at `start`. On corruption, returns the offending sector and the reason.
 fn find_batch(sectors: &[u8], start: Place) -> Result<Extent, (usize, &'static str)> {
     let count = sectors.len() / SECTOR_BYTES;
     let sector = |at| sector::inspect(slice(sectors, at..at + 1), Place { sector: at, ..start });
@@ -136,12 +137,12 @@ fn find_batch(sectors: &[u8], start: Place) -> Result<Extent, (usize, &'static s
     Ok(Extent::Torn(start.sector..end))
 }
 
-/// The log as the frames read so far make it.
+/// The log state built from the frames replayed so far.
 #[derive(Debug)]
 struct Replay {
     index: Index,
     state: Preamble,
-    /// The sequence that the next frame must have.
+    /// The sequence number expected for the next frame.
     sequence: u64,
     kept: Vec<Kept>,
     cache_bytes: usize,
@@ -153,7 +154,7 @@ impl Replay {
         Self { index, state: Preamble::default(), sequence: first_sequence, kept: Vec::new(), cache_bytes }
     }
 
-    /// Takes in a segment, the newest of [`Replay::kept`].
+    /// Replays a segment, which must be the last one in [`Replay::kept`].
     fn segment(&mut self, number: u32, sectors: &[u8], is_last: bool) -> Result<Tail, LogError> {
         let mut tail = Tail { last_batch: 0..FIRST_BATCH, torn: 0..0 };
         loop {
@@ -188,7 +189,7 @@ impl Replay {
                 corrupt(number, offset, sequence, what)
             };
             let Some(frame) = frame::decode(&data[at..]).map_err(|what| wrong(self.sequence, what))? else { break };
-            // The segment has less than 4 GiB.
+            // Cannot overflow: segments are smaller than 4 GiB.
             let place = u32::try_from(batch.start * DATA_BYTES + at).unwrap_or(u32::MAX);
             let bytes = frame.bytes;
             let starts_segment = batch.start == FIRST_BATCH && at == 0;
@@ -254,8 +255,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Checks that nothing is missing between the purge point and the first entry, and brings the committed id
-    /// back to the end of the log.
+    /// Checks that no entries are missing between the purge point and the first entry, and clamps the commit ID to the
+    /// end of the log.
     fn check_start(&mut self, first_segment: u32) -> Result<(), LogError> {
         let expected = self.state.purged.map_or(0, |purged| purged.index.saturating_add(1));
         if self.index.first() != expected {

@@ -1,8 +1,8 @@
-//! The entries that can still be read in a damaged log.
+//! Salvages the readable entries of a damaged log.
 //!
-//! [`super`] refuses a log with a single damaged sector, since Raft must not go on without an entry that it has
-//! acknowledged. Other logs can go on, if somebody is told. Each frame has checksums of its own, so only the damaged
-//! ones are lost.
+//! Normal recovery rejects a log with even one damaged sector, because Raft must not continue without an entry that it
+//! has acknowledged. Other logs can continue as long as the loss is reported. Each frame has its own checksums, so only
+//! the damaged frames are lost.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use super::sector::{SECTOR_BYTES, data_of};
 use super::segment::{Directory, FIRST_BATCH, SystemDisk};
 use super::{LogEntry, LogError};
 
-/// Gives `take` every entry that can be read in the directory of a closed log, in the order in which they were written.
-/// Entries that were dropped are among them, as long as their segment is there.
+/// Passes every readable entry of a closed log to `take`, in write order. This includes truncated and purged entries
+/// whose segment still exists.
 ///
 /// # Errors
-/// The directory is in use or cannot be read, or a segment has another version.
+/// Fails if the directory is in use or unreadable, or if a segment has an unsupported format version.
 pub fn salvage(path: &Path, cluster: ClusterId, node: NodeId, take: &mut dyn FnMut(LogEntry)) -> Result<(), LogError> {
     let directory = Directory::open(path, cluster, node, Arc::new(SystemDisk))?;
     for number in directory.segments()? {
@@ -40,7 +40,7 @@ fn take_entries(data: &[u8], take: &mut dyn FnMut(LogEntry)) {
                 }
                 bytes
             }
-            // The next frame may begin anywhere behind a damaged one.
+            // After a damaged frame, the next one can start at any byte.
             Ok(None) | Err(_) => 1,
         };
         at = next + bytes;

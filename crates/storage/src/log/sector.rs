@@ -1,41 +1,41 @@
-//! Sectors: the unit that a disk writes whole, checked one by one.
+//! Log sectors: the unit that a disk writes atomically. Each has its own checksum.
 
-/// Bytes that a disk writes as a whole or not at all.
+/// Size of an atomic disk write.
 pub(super) const SECTOR_BYTES: usize = 512;
-/// CRC, and one word with the marker and the sectors that follow.
+/// Size of a sector header: the CRC, and one word with the marker and the number of following sectors.
 const HEAD_BYTES: usize = 8;
-/// Bytes of frames in one sector.
+/// Bytes of frame data in one sector.
 pub(super) const DATA_BYTES: usize = SECTOR_BYTES - HEAD_BYTES;
-/// In every written sector, so that none is all zero or nearly so.
+/// Present in every written sector, so that none is all zero or nearly so.
 const MARKER: u32 = 0xC5;
-/// Sectors that may follow the first of a batch: what is left of the word beside the marker.
+/// Maximum number of sectors after the first in a batch: the 24 bits that share a word with the marker.
 const AFTER_LIMIT: usize = (1 << 24) - 1;
 
 static BLANK: [u8; SECTOR_BYTES] = [0; SECTOR_BYTES];
 
-/// The place of a sector. It is part of the CRC, so a sector at another place does not pass for this one.
+/// A sector's address. The CRC covers it, so a misplaced sector fails verification.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
-    /// The segment's number.
     pub(super) segment: u32,
-    /// The sector's number in the segment.
+    /// Sector number within the segment.
     pub(super) sector: usize,
-    /// The sequence of the first frame of its batch.
+    /// Sequence number of the first frame in the sector's batch.
     pub(super) batch: u64,
 }
 
-/// The result of reading a sector.
+/// The classification of a sector that was read from disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sector {
-    /// Zeros: never written.
+    /// All zeros: never written.
     Blank,
-    /// A sector of this batch, with as many of the batch `after` it.
-    Written { after: usize },
-    /// The sector is neither written nor blank.
+    /// A valid sector of this batch, followed by `after` more.
+    Written {
+        after: usize,
+    },
     Damaged,
 }
 
-/// Decides what `bytes`, one sector, is.
+/// Classifies one sector.
 pub(super) fn inspect(bytes: &[u8], place: Place) -> Sector {
     if bytes == BLANK {
         return Sector::Blank;
@@ -48,7 +48,7 @@ pub(super) fn inspect(bytes: &[u8], place: Place) -> Sector {
     Sector::Written { after: (word >> 8) as usize }
 }
 
-/// Returns whether nothing was ever written to these sectors.
+/// Returns whether these sectors have never been written.
 pub(super) fn is_blank(bytes: &[u8]) -> bool {
     bytes.chunks(SECTOR_BYTES).all(|sector| *sector == BLANK[..sector.len()])
 }
@@ -61,7 +61,7 @@ fn checksum(covered: &[u8], place: Place) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&seed), covered)
 }
 
-/// The frames in a run of sectors, without the sectors' heads.
+/// Extracts the frame data from consecutive sectors by stripping their headers.
 pub(super) fn data_of(sectors: &[u8]) -> Vec<u8> {
     let mut data = Vec::with_capacity(sectors.len() / SECTOR_BYTES * DATA_BYTES);
     for sector in sectors.chunks_exact(SECTOR_BYTES) {
@@ -70,12 +70,12 @@ pub(super) fn data_of(sectors: &[u8]) -> Vec<u8> {
     data
 }
 
-/// Sectors that so many bytes of frames take.
+/// Returns the number of sectors needed for `data_bytes` of frame data.
 pub(super) const fn sectors_for(data_bytes: usize) -> usize {
     data_bytes.div_ceil(DATA_BYTES)
 }
 
-/// A batch as it is collected: frames laid out in sectors whose heads are filled in last.
+/// A batch under construction. Frames are laid out in sectors, and the sector headers are filled in last.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     sectors: Vec<u8>,
@@ -83,7 +83,7 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// Bytes of frames so far.
+    /// Returns the bytes of frame data added so far.
     pub(super) fn len(&self) -> usize {
         self.data_bytes
     }
@@ -102,7 +102,7 @@ impl Batch {
         }
     }
 
-    /// Fills in the heads for a batch whose first sector is at `first`, and returns the bytes that go to disk.
+    /// Fills in the sector headers for a batch that starts at `first`, and returns the bytes to write.
     pub(super) fn seal(&mut self, first: Place) -> &[u8] {
         let count = self.sectors.len() / SECTOR_BYTES;
         debug_assert!(count <= AFTER_LIMIT);
@@ -115,7 +115,7 @@ impl Batch {
         &self.sectors
     }
 
-    /// Empties the batch; a buffer that one large batch made is not kept.
+    /// Empties the batch, and shrinks the buffer if a large batch grew it.
     pub(super) fn clear(&mut self) {
         const KEEP_BYTES: usize = 1 << 20;
         self.sectors.clear();

@@ -16,28 +16,29 @@ use super::LogError;
 use super::frame::{Preamble, Record};
 use super::sector::{Batch, Place, SECTOR_BYTES};
 
-/// The first batch of a segment, the preamble, has this sector.
+/// The sector of a segment's first batch, which is the preamble.
 pub(super) const FIRST_BATCH: usize = 1;
-/// The sector at which the writer's batches begin.
+/// The sector at which regular batches start.
 pub(super) const SECOND_BATCH: usize = 2;
-/// The most that a segment may have; places in it fit into 32 bits.
+/// Maximum segment size. It keeps offsets within 32 bits.
 pub(super) const SEGMENT_BYTES_LIMIT: u64 = 1 << 30;
 
 const MAGIC: [u8; 8] = *b"conclog\n";
 const FORMAT: u32 = 1;
-/// Magic and version, then the checksum: the same in every version, so that each can name any other.
+/// Offset of the version-specific header fields. The magic number, version and checksum before it are the same in every
+/// version, so any release can report an unsupported one.
 const FIELDS_AT: usize = 16;
-/// A segment that is not in use yet: nothing in it counts.
+/// File name of the preallocated next segment. Its contents are ignored.
 const SPARE: &str = "spare";
 const EXTENSION: &str = ".log";
 
-/// The calls that make bytes durable, as tests replace them.
+/// The system calls that durability depends on. Tests replace them to inject faults.
 pub(super) trait Disk: Send + Sync + fmt::Debug {
     fn write(&self, file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
         file.write_all_at(bytes, offset)
     }
 
-    /// Makes what was written durable; the file's size is so already.
+    /// Syncs the file's data. Its size is already durable.
     fn sync(&self, file: &File) -> io::Result<()> {
         file.sync_data()
     }
@@ -51,17 +52,16 @@ pub(super) trait Disk: Send + Sync + fmt::Debug {
     }
 }
 
-/// The operating system's calls as they are.
+/// The real disk.
 #[derive(Debug)]
 pub(super) struct SystemDisk;
 
 impl Disk for SystemDisk {}
 
-/// A segment that is in use.
+/// An open segment file.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) number: u32,
-    /// The length.
     pub(super) sectors: usize,
     file: File,
     path: PathBuf,
@@ -85,16 +85,16 @@ impl Segment {
     }
 }
 
-/// The byte of the file at which a sector starts.
+/// Returns the byte offset at which a sector starts.
 pub(super) const fn byte_of(sector: usize) -> u64 {
     sector as u64 * SECTOR_BYTES as u64
 }
 
-/// A segment as opening finds it.
+/// A segment as read during recovery.
 pub(super) struct Loaded {
     pub(super) segment: Segment,
     pub(super) first_sequence: u64,
-    /// The whole file.
+    /// The contents of the entire file.
     pub(super) sectors: Vec<u8>,
 }
 
@@ -102,7 +102,7 @@ pub(super) struct Loaded {
 #[derive(Debug)]
 pub(super) struct Directory {
     path: PathBuf,
-    /// Holds the lock, and is what is synced when names change.
+    /// Holds the lock, and is synced when directory entries change.
     handle: File,
     cluster: ClusterId,
     node: NodeId,
@@ -125,7 +125,7 @@ impl Directory {
         }
     }
 
-    /// The numbers of the segments, ascending.
+    /// Returns the segment numbers in ascending order.
     pub(super) fn segments(&self) -> Result<Vec<u32>, LogError> {
         let failed = || LogError::io("list", &self.path);
         let mut numbers = Vec::new();
@@ -140,7 +140,7 @@ impl Directory {
         Ok(numbers)
     }
 
-    /// Reads a segment. `expected` is the sequence to name when nothing better is known.
+    /// Reads a segment. `expected` is the frame sequence number to report if the header is corrupt.
     pub(super) fn load(&self, number: u32, expected: u64) -> Result<Loaded, LogError> {
         let path = self.path.join(file_name(number));
         let corrupt = |what| LogError::Corrupt { segment: number, offset: 0, sequence: expected, what };
@@ -167,7 +167,7 @@ impl Directory {
         Ok(Loaded { segment, first_sequence: header.first_sequence, sectors })
     }
 
-    /// Reads a segment that may be damaged; `None` if it belongs to another log.
+    /// Reads a segment that may be damaged. Returns `None` if it belongs to another log.
     pub(super) fn read_damaged(&self, number: u32) -> Result<Option<Vec<u8>>, LogError> {
         let (path, mut sectors) = (self.path.join(file_name(number)), Vec::new());
         let file = File::open(&path).map_err(LogError::io("open", &path))?;
@@ -175,13 +175,14 @@ impl Directory {
         match sectors.first_chunk().map(|header| Header::decode(header, number)) {
             Some(Err(Problem::Version(version))) => Err(LogError::Version { segment: number, version }),
             Some(Ok(header)) if (header.cluster, header.node) != (self.cluster, self.node) => Ok(None),
-            // Damage of the header says nothing of what is behind it.
+            // The data after a damaged header may still be intact.
             _ => Ok(Some(sectors)),
         }
     }
 
-    /// Makes a file of zeros for a segment to come. It is synced piece by piece, so that no batch waits behind all of
-    /// it. Where there is no room for all of it, it leaves nothing: others may live on what is left of the disk.
+    /// Preallocates a zero-filled file for the next segment. It is synced incrementally, so that no batch has to wait
+    /// for all of it. If it does not fit on the disk, the partial file is removed, because other writers may need the
+    /// remaining space.
     pub(super) fn make_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<File, LogError> {
         self.remove_spare()?;
         self.fill_spare(bytes, stop).inspect_err(|_| {
@@ -192,7 +193,8 @@ impl Directory {
     }
 
     fn fill_spare(&self, bytes: u64, stop: &AtomicBool) -> Result<File, LogError> {
-        // Linux caches a file in pieces as large as its first writes, and each later sync walks through a whole piece.
+        // Keep the writes small: Linux caches a file in folios as large as its first writes, and every later sync scans
+        // a whole folio.
         static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
         const SYNC_EVERY: u64 = 1 << 20;
         let path = self.path.join(SPARE);
@@ -211,13 +213,12 @@ impl Directory {
         Ok(file)
     }
 
-    /// Deletes a spare file with any content.
     pub(super) fn remove_spare(&self) -> Result<(), LogError> {
         self.remove(SPARE)
     }
 
-    /// Makes a segment out of the spare file. The file gets its name only when header and preamble are durable, so
-    /// a file with a segment's name has both, whole.
+    /// Turns the spare file into a segment. The file is renamed only after its header and preamble are durable, so
+    /// every segment file has both intact.
     pub(super) fn start_segment(
         &self,
         spare: File,
@@ -243,7 +244,7 @@ impl Directory {
         Ok(Segment { number, sectors: sectors as usize, file: spare, path, disk: Arc::clone(&self.disk) })
     }
 
-    /// Deletes a segment for good.
+    /// Durably deletes a segment.
     pub(super) fn remove_segment(&self, number: u32) -> Result<(), LogError> {
         self.remove(&file_name(number))?;
         self.handle.sync_all().map_err(LogError::io("sync", &self.path))
@@ -257,7 +258,7 @@ impl Directory {
         }
     }
 
-    /// Makes the names in the directory durable.
+    /// Makes the directory entries durable.
     pub(super) fn sync(&self) -> Result<(), LogError> {
         self.disk.sync_directory(&self.handle).map_err(LogError::io("sync", &self.path))
     }
@@ -330,7 +331,7 @@ impl Header {
         Ok(header)
     }
 
-    /// Over all of the sector but the checksum itself.
+    /// Computes the CRC of the sector, excluding the checksum field.
     fn checksum(sector: &[u8; SECTOR_BYTES]) -> u32 {
         crc32c::crc32c_append(crc32c::crc32c(&sector[..FIELDS_AT - 4]), &sector[FIELDS_AT..])
     }

@@ -1,4 +1,4 @@
-//! The log on disk.
+//! The on-disk log store.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -20,23 +20,23 @@ use super::shared::{Bounds, Shared};
 use super::writer::Writer;
 use super::{Done, LogEntry, LogError, LogId, LogState, LogStore, Vote};
 
-/// Bytes of frames that one read of a file covers, unless a single entry has more.
+/// Maximum bytes of frame data per file read, unless a single entry is larger.
 const READ_BYTES: u32 = 1 << 20;
-/// Header, preamble, and something to write.
+/// The smallest segment has room for the header, the preamble and some data.
 const FEWEST_SECTORS: u64 = 4;
 
-/// Sizes of a log.
+/// Size limits of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOptions {
-    /// Bytes of a new segment; a multiple of 512.
+    /// Size of a new segment. Must be a multiple of 512.
     pub segment_bytes: u64,
-    /// Bytes of frames that are written and synced at once; a segment bounds it too.
+    /// Maximum bytes of frames that are written and synced at once. The segment size also limits this.
     pub batch_bytes: usize,
-    /// Bytes of frames that wait for the writer before callers must wait.
+    /// Bytes of queued frames at which callers start to block.
     pub queue_bytes: usize,
-    /// Changes that wait for the writer before callers must wait.
+    /// Number of queued changes at which callers start to block.
     pub queue_changes: usize,
-    /// Bytes of entries that are kept in memory for reads.
+    /// Bytes of entries cached in memory for reads.
     pub cache_bytes: usize,
 }
 
@@ -67,42 +67,42 @@ impl LogOptions {
         Ok(())
     }
 
-    /// Bytes of frames that a new segment has room for, beside a committed id.
+    /// Returns the bytes of frames that fit in a new segment, leaving space for one commit ID frame.
     fn room_bytes(&self) -> usize {
         let sectors = usize::try_from(self.segment_bytes).unwrap_or(usize::MAX) / SECTOR_BYTES;
         (sectors - SECOND_BATCH) * DATA_BYTES - COMMITTED_FRAME_BYTES
     }
 }
 
-/// A [`LogStore`] in a directory of segment files. Dropping it writes what is queued.
+/// A [`LogStore`] backed by a directory of segment files. Dropping it flushes the queued changes.
 #[derive(Debug)]
 pub struct SegmentLog {
     pub(super) shared: Arc<Shared>,
     stop: Arc<AtomicBool>,
-    /// The writer, then the housekeeper that it uses.
+    /// The writer, followed by the housekeeper that it depends on.
     threads: Vec<JoinHandle<()>>,
-    /// Keeps the lock until the threads are gone.
+    /// Holds the directory lock until the threads have exited.
     _directory: Arc<Directory>,
 }
 
 impl SegmentLog {
-    /// Opens the log of a node, or makes an empty one.
+    /// Opens a node's log, or creates an empty one.
     ///
     /// # Errors
-    /// The directory is in use, belongs to another node, is corrupt or cannot be read or written.
+    /// Fails if the directory is in use, belongs to another node, is corrupt, or cannot be read or written.
     pub fn open(path: &Path, cluster: ClusterId, node: NodeId) -> Result<Self, LogError> {
         Self::open_with(path, cluster, node, LogOptions::default())
     }
 
-    /// Opens a log with other sizes than the product has.
+    /// Opens a log with custom size limits.
     ///
     /// # Errors
-    /// As [`SegmentLog::open`], and sizes that cannot be.
+    /// Same as [`SegmentLog::open`], and also fails if the options are invalid.
     pub fn open_with(path: &Path, cluster: ClusterId, node: NodeId, options: LogOptions) -> Result<Self, LogError> {
         Self::open_on(Arc::new(SystemDisk), path, cluster, node, options)
     }
 
-    /// A way to append that callbacks may use.
+    /// Returns a handle that completion callbacks can use to append.
     pub fn appender(&self) -> Appender {
         Appender(Arc::clone(&self.shared))
     }
@@ -192,16 +192,16 @@ impl SegmentLog {
     }
 }
 
-/// A way to append to a [`SegmentLog`] out of its own callbacks, which must neither call nor drop the log itself.
+/// Appends to a [`SegmentLog`] from its completion callbacks, which must not call or drop the log itself.
 #[derive(Clone, Debug)]
 pub struct Appender(Arc<Shared>);
 
 impl Appender {
-    /// Appends entries as [`LogStore::append`] does.
+    /// Appends entries, like [`LogStore::append`].
     ///
     /// # Correctness
-    /// A callback that finds the queue full waits for itself. So each callback appends once, and nobody else appends to
-    /// that log.
+    /// A callback that finds the queue full deadlocks. Each callback must therefore append at most once, and nothing
+    /// else may append to that log.
     pub fn append(&self, entries: Vec<LogEntry>, done: Done) {
         self.0.append(entries, done);
     }
@@ -212,7 +212,7 @@ impl Drop for SegmentLog {
         self.stop.store(true, Ordering::Relaxed);
         self.shared.close();
         for thread in self.threads.drain(..) {
-            // A panic there has failed the log already.
+            // If the thread panicked, the log has already been marked as failed.
             let _ = thread.join();
         }
     }
@@ -282,7 +282,7 @@ impl LogStore for SegmentLog {
     }
 }
 
-/// Reads entries that are near each other in one segment.
+/// Reads nearby entries of one segment with a single file read.
 fn read_run(segment: &Segment, run: &[Wanted], entries: &mut Vec<LogEntry>) -> Result<(), LogError> {
     let (Some(first), Some(last)) = (run.first(), run.last()) else { return Ok(()) };
     let first_sector = first.offset as usize / DATA_BYTES;

@@ -1,5 +1,4 @@
-//! The state that callers and the writer share: the log as it stands, and the queue of changes that are not written
-//! yet.
+//! State shared between callers and the writer thread: the current view of the log and the queue of unwritten changes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -11,22 +10,22 @@ use super::index::{Index, Place, Wanted};
 use super::segment::Segment;
 use super::{Done, LogEntry, LogError, LogId, LogState, Vote};
 
-/// A change on its way to disk.
+/// A queued change.
 pub(super) struct Change {
     pub(super) work: Work,
     pub(super) done: Option<Done>,
 }
 
-/// The work of the writer for a change.
+/// What the writer does for a change.
 #[derive(Debug)]
 pub(super) enum Work {
-    /// Writes it. The ticket is the one of the entry's [`Place::Queued`].
+    /// Writes the record. The ticket matches the entry's [`Place::Queued`].
     Write { record: Record, ticket: u64 },
-    /// Begins a new segment; nothing before it is taken with it.
+    /// Starts a new segment. It is never batched with earlier changes.
     Roll,
-    /// Nothing; it is done when all before it is.
+    /// Writes nothing, and completes once all earlier changes have.
     Wait,
-    /// No work: the change fails when its turn comes.
+    /// Writes nothing, and fails when its turn comes.
     Refuse(LogError),
 }
 
@@ -38,7 +37,7 @@ impl Change {
         }
     }
 
-    /// Tells the caller how it ended: as the batch did, if the change itself was not refused.
+    /// Calls the callback with the batch's result, or with the change's own error if it was rejected.
     pub(super) fn complete(self, batch: Result<(), &LogError>) {
         let Some(done) = self.done else { return };
         done(match self.work {
@@ -48,16 +47,16 @@ impl Change {
     }
 }
 
-/// The bounds that callers meet.
+/// Limits that apply to callers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
     pub(super) queue_bytes: usize,
     pub(super) queue_changes: usize,
-    /// Bytes of one entry's frame.
+    /// Maximum frame size of one entry.
     pub(super) frame_bytes: usize,
 }
 
-/// The changes that a writer takes from the queue at once, and the newest committed id.
+/// The commit ID and failure status at the moment the writer dequeued a batch.
 #[derive(Debug)]
 pub(super) struct Taken {
     pub(super) committed: Option<LogId>,
@@ -66,9 +65,9 @@ pub(super) struct Taken {
 
 pub(super) struct Shared {
     current: Mutex<Current>,
-    /// The writer waits here for changes.
+    /// Signals the writer that changes are queued.
     work: Condvar,
-    /// Callers wait here for room in the queue.
+    /// Signals callers that the queue has capacity.
     room: Condvar,
     bounds: Bounds,
 }
@@ -79,19 +78,19 @@ struct Current {
     purged: Option<LogId>,
     committed: Option<LogId>,
     segments: BTreeMap<u32, Arc<Segment>>,
-    /// The lowest index of an entry in each file that has one, also in those that are about to go.
+    /// The lowest entry index in each segment that has entries, including segments awaiting deletion.
     lowest: BTreeMap<u32, u64>,
     queue: VecDeque<Change>,
     queue_bytes: usize,
     last_ticket: u64,
     failed: Option<LogError>,
-    /// The writer waits: it must be woken.
+    /// Whether the writer is waiting and needs to be woken.
     is_idle: bool,
-    /// Callers that wait: they must be woken.
+    /// Number of blocked callers that need to be woken.
     waiting: usize,
-    /// No changes come any more.
+    /// No more changes will be submitted.
     is_closing: bool,
-    /// The writer's thread has ended: nothing will be taken from the queue.
+    /// The writer thread has died, so nothing will drain the queue.
     is_abandoned: bool,
 }
 
@@ -122,12 +121,13 @@ impl Shared {
         Self { current: Mutex::new(current), work: Condvar::new(), room: Condvar::new(), bounds }
     }
 
-    /// A panic under this lock is a fault of the program; the writer's own ends the log, see [`Shared::abandon`].
+    /// Ignores poisoning. A panic under this lock is a bug, and a panic of the writer fails the log through
+    /// [`Shared::abandon`].
     fn lock(&self) -> MutexGuard<'_, Current> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes a change once there is room for it.
+    /// Waits for queue capacity, then applies `change`.
     fn submit<T>(&self, change: impl FnOnce(&mut Current) -> T) -> T {
         let mut current = self.lock();
         while !current.is_abandoned
@@ -234,19 +234,20 @@ impl Shared {
         self.lock().failed.clone()
     }
 
-    /// Changes that the writer has not taken.
+    /// Returns the number of changes that the writer has not dequeued.
     #[cfg(test)]
     pub(super) fn queued(&self) -> usize {
         self.lock().queue.len()
     }
 
-    /// Callers that wait for room.
+    /// Returns the number of callers blocked on a full queue.
     #[cfg(test)]
     pub(super) fn waiting(&self) -> usize {
         self.lock().waiting
     }
 
-    /// The entries to read: those on disk with their segments, and those that follow them in memory.
+    /// Looks up a range for reading. Returns the entries on disk, their segments, and the cached entries that follow
+    /// them.
     pub(super) fn collect(
         &self,
         range: Range<u64>,
@@ -264,7 +265,8 @@ impl Shared {
         (wanted, segments, cached)
     }
 
-    /// Waits for changes and moves as many as fit into one batch to `changes`; `None` when no more will come.
+    /// Waits for changes and moves one batch of them into `changes`. Returns `None` once the log is closed and the
+    /// queue is empty.
     pub(super) fn take(&self, changes: &mut Vec<Change>, batch_bytes: usize) -> Option<Taken> {
         let mut current = self.lock();
         while current.queue.is_empty() {
@@ -292,7 +294,7 @@ impl Shared {
         Some(Taken { committed: current.committed, failed: current.failed.clone() })
     }
 
-    /// Notes where entries were written: index, ticket and offset of each.
+    /// Records where entries were written. Each tuple is `(index, ticket, offset)`.
     pub(super) fn set_written(&self, segment: u32, entries: &[(u64, u64, u32)]) {
         let mut current = self.lock();
         if let Some(written) = entries.iter().map(|(index, ..)| *index).min() {
@@ -313,12 +315,12 @@ impl Shared {
         self.lock().segments.remove(&number);
     }
 
-    /// Notes that the file of a segment is gone.
+    /// Records that a segment's file has been deleted.
     pub(super) fn set_removed(&self, number: u32) {
         self.lock().lowest.remove(&number);
     }
 
-    /// From here on every change fails.
+    /// Marks the log as failed, so that every later change fails.
     pub(super) fn fail(&self, error: &LogError) {
         let mut current = self.lock();
         if current.failed.is_none() {
@@ -327,13 +329,13 @@ impl Shared {
         }
     }
 
-    /// Lets the writer end when it has written what is queued.
+    /// Signals the writer to exit once it has drained the queue.
     pub(super) fn close(&self) {
         self.lock().is_closing = true;
         self.work.notify_one();
     }
 
-    /// Notes that the writer is gone, and fails what is queued.
+    /// Records that the writer has died, and fails all queued changes.
     pub(super) fn abandon(&self) {
         self.fail(&LogError::Writer("its thread has ended"));
         let mut current = self.lock();
@@ -343,7 +345,7 @@ impl Shared {
     }
 }
 
-/// Fails what is queued when there is no writer to do it.
+/// Fails all queued changes when there is no writer left to do so.
 fn refuse(mut current: MutexGuard<'_, Current>) {
     let error = current.failed.clone().unwrap_or(LogError::Writer("its thread has ended"));
     let changes = std::mem::take(&mut current.queue);
@@ -361,9 +363,11 @@ impl Current {
         self.queue.push_back(change);
     }
 
-    /// The callback of the newest change, unless the change is refused. To call it before the writer has synced breaks
-    /// the promise of [`super::LogStore`], so that the tests of that promise can be seen to fail: a process that is
-    /// killed then loses acknowledged entries. It is never called without the feature.
+    /// Takes the callback of the newest change, unless that change was rejected. Only used with the
+    /// `unsafe-acknowledge-before-sync` feature.
+    ///
+    /// Calling it before the sync deliberately violates the contract of [`super::LogStore`]: a killed process then
+    /// loses acknowledged entries. This shows that the durability tests can fail.
     fn take_done(&mut self) -> Option<Done> {
         self.queue.back_mut().filter(|change| !matches!(change.work, Work::Refuse(_)))?.done.take()
     }
@@ -386,7 +390,7 @@ impl Current {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
         for entry in entries {
-            // `check` has bounded it.
+            // Cannot overflow: `check` has limited the size.
             let bytes = u32::try_from(entry_frame_bytes(entry.payload.bytes().len())).unwrap_or(u32::MAX);
             self.index.push(&entry, bytes, Place::Queued { ticket });
             self.push(Work::Write { record: Record::Entry(entry), ticket }, None);

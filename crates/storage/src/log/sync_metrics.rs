@@ -1,17 +1,17 @@
-//! The times that syncs take, for monitoring. All logs of a process report to one place: they share a disk.
+//! Reports sync latency for metrics. All logs in a process share a disk, so they report to one observer.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 static OBSERVER: OnceLock<Box<dyn Fn(Duration) + Send + Sync>> = OnceLock::new();
 
-/// Has all logs of this process report the time of each batch's sync. The first observer stays. It runs on the thread
-/// that writes, so it must not wait.
+/// Registers an observer for the sync latency of every batch of every log in this process. Only the first call has an
+/// effect. The observer runs on the writer thread, so it must not block.
 pub fn observe_syncs(observer: impl Fn(Duration) + Send + Sync + 'static) {
     OBSERVER.get_or_init(|| Box::new(observer));
 }
 
-/// Runs a sync, and reports its time.
+/// Runs a sync and reports its duration.
 pub(super) fn timed<T>(sync: impl FnOnce() -> T) -> T {
     let began = Instant::now();
     let result = sync();

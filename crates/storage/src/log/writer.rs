@@ -1,4 +1,4 @@
-//! The thread that writes: it drains the queue, writes once, syncs once, and then tells the callers in order.
+//! The log writer thread. It drains the queue, writes and syncs once per batch, and then runs the callbacks in order.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -15,7 +15,7 @@ use super::shared::{Change, Shared, Work};
 use super::sync_metrics::timed;
 use super::{LogError, LogId};
 
-/// Time that the unsafe build holds an acknowledged batch back, as a slow disk would.
+/// How long the `unsafe-acknowledge-before-sync` build delays an acknowledged batch, to simulate a slow disk.
 const HELD_BACK: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
@@ -25,15 +25,15 @@ pub(super) struct Writer {
     pub(super) housekeeper: Housekeeper,
     pub(super) segment_bytes: u64,
     pub(super) batch_bytes: usize,
-    /// The segment that is written to, the last of `kept`.
+    /// The active segment, which is the last one in `kept`.
     pub(super) segment: Arc<Segment>,
     pub(super) kept: VecDeque<Kept>,
     pub(super) next_sector: usize,
     pub(super) next_sequence: u64,
-    /// The sum of all frames so far. The callers' log is ahead of it by the queue.
+    /// The state after all frames written so far. The callers' view is ahead of it by the queued changes.
     pub(super) written: Preamble,
     pub(super) batch: Batch,
-    /// Index, ticket and place of the entries of the batch.
+    /// The `(index, ticket, offset)` of each entry in the batch.
     pub(super) places: Vec<(u64, u64, u32)>,
 }
 
@@ -61,7 +61,7 @@ impl Writer {
         }
         let committed = self.shared.committed();
         if self.shared.failed().is_none() && committed != self.written.committed {
-            // No caller waits for this write; the log reports its content when it is opened again.
+            // No caller waits for this write, so its result is ignored. The next open reports what reached the disk.
             let _ = self.write_batch(&[], committed).inspect_err(|error| self.shared.fail(error));
         }
     }
@@ -76,7 +76,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Begins a new segment, unless this one has nothing but its preamble.
+    /// Starts a new segment, unless the current one contains only its preamble.
     fn roll(&mut self) -> Result<(), LogError> {
         if self.next_sector == SECOND_BATCH {
             return Ok(());
@@ -91,7 +91,7 @@ impl Writer {
         }
     }
 
-    /// Writes the changes and the committed id, if that is new, and syncs once.
+    /// Writes the changes and the commit ID, if it has changed, with a single sync.
     fn write_batch(&mut self, changes: &[Change], committed: Option<LogId>) -> Result<(), LogError> {
         let bytes = COMMITTED_FRAME_BYTES + changes.iter().map(Change::frame_bytes).sum::<usize>();
         if self.next_sector + sectors_for(bytes) > self.segment.sectors {
@@ -124,7 +124,7 @@ impl Writer {
         match record {
             Record::Entry(entry) => {
                 let index = entry.id.index;
-                // A segment has less than 4 GiB.
+                // Cannot overflow: segments are smaller than 4 GiB.
                 let offset = u32::try_from(self.next_sector * DATA_BYTES + self.batch.len()).unwrap_or(u32::MAX);
                 self.places.push((index, ticket, offset));
                 written.next = index.saturating_add(1);
@@ -154,7 +154,7 @@ impl Writer {
         static NEVER: AtomicBool = AtomicBool::new(false);
         match self.housekeeper.take_spare() {
             Some(spare) => Ok(spare),
-            // There may be space again by now.
+            // Retry here, because disk space may have been freed since.
             None => self.directory.make_spare(self.segment_bytes, &NEVER),
         }
     }
@@ -171,7 +171,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Lets go of the oldest segments in which nothing is after the purge point, as it is on disk.
+    /// Releases the oldest segments whose entries are all covered by the durable purge point.
     fn drop_purged(&mut self) {
         while self.kept.len() > 1
             && let Some(oldest) = self.kept.front()
@@ -185,7 +185,7 @@ impl Writer {
     }
 }
 
-/// Fails what is queued when the writer's thread ends, also by a panic.
+/// Fails the queued changes if the writer thread panics.
 struct AbandonOnDrop(Arc<Shared>);
 
 impl Drop for AbandonOnDrop {

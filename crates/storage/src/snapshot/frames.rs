@@ -1,4 +1,4 @@
-//! The frames of a snapshot in their order, as every reader of one takes them.
+//! Decrypts a snapshot's chunks and enforces their order. Shared by all snapshot readers.
 
 use std::sync::Arc;
 
@@ -14,18 +14,18 @@ use crate::head::Head;
 use crate::schema::snapshot_frame::Kind;
 use crate::schema::{self as pb, FORMAT};
 
-/// Opens the chunks of one snapshot, and refuses one that is not where it belongs.
+/// Decrypts the chunks of one snapshot and rejects any that is out of sequence.
 pub(super) struct Frames {
     pub(super) barrier: Arc<Barrier>,
-    /// Levels that the reader can take a state of.
+    /// The levels that the reader supports.
     pub(super) known: Levels,
-    /// The place of the next chunk; the first one brings the snapshot's id.
+    /// The expected ID of the next chunk. Unless it is preset, the first chunk determines the snapshot ID.
     next: Option<Place>,
     head: Option<Head>,
     trailer: Option<pb::SnapshotTrailer>,
 }
 
-/// The ends of a snapshot that has come whole.
+/// The head and trailer of a completely received snapshot.
 pub(super) struct Ends {
     pub(super) head: Head,
     pub(super) trailer: pb::SnapshotTrailer,
@@ -36,20 +36,20 @@ impl Frames {
         Self { barrier, known: Levels::KNOWN, next: None, head: None, trailer: None }
     }
 
-    /// Has the first chunk be one of that snapshot.
+    /// Requires the first chunk to belong to the snapshot `id`.
     pub(super) fn expect(&mut self, id: [u8; ID_BYTES]) {
         self.next = Some(Place { id, number: 0 });
     }
 
-    /// Chunks that have been taken.
+    /// Returns the number of chunks accepted so far.
     pub(super) fn count(&self) -> u64 {
         self.next.map_or(0, |next| next.number)
     }
 
-    /// Takes the next chunk, and answers its part of the records if it has one.
+    /// Processes the next chunk and returns its part of the record stream, if it has one.
     ///
     /// # Errors
-    /// [`SnapshotError`]; the next chunk is still the same one then.
+    /// After an error, the same chunk number is still expected.
     pub(super) fn take(&mut self, chunk: &[u8]) -> Result<Option<Bytes>, SnapshotError> {
         if chunk.len() > limits::SNAPSHOT_CHUNK_BYTES {
             return Err(SnapshotError::TooLarge(chunk.len()));
@@ -70,10 +70,10 @@ impl Frames {
         Ok(records)
     }
 
-    /// The ends, once all chunks have come.
+    /// Returns the head and trailer after the last chunk.
     ///
     /// # Errors
-    /// [`SnapshotError`] when chunks are missing.
+    /// [`SnapshotError`] if chunks are missing.
     pub(super) fn finish(self) -> Result<Ends, SnapshotError> {
         let chunks = self.count();
         let (Some(head), Some(trailer)) = (self.head, self.trailer) else {
@@ -98,7 +98,7 @@ impl Frames {
         Ok(place)
     }
 
-    /// Looks at the level of the state before anything else: the rest may have parts that this program does not know.
+    /// Checks the state's level first, because a newer header may have fields that this release does not know.
     fn must_know_level(&self, frame: &Bytes) -> Result<(), SnapshotError> {
         let Ok(pb::SnapshotFrame { kind: Some(Kind::Header(header)) }) = pb::SnapshotFrame::decode(frame.clone())
         else {

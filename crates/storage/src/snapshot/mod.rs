@@ -1,16 +1,18 @@
-//! Snapshots: a whole state on its way to a peer.
+//! Snapshots, which stream a complete state to a peer.
 //!
-//! A snapshot is a run of chunks of at most [`limits::SNAPSHOT_CHUNK_BYTES`]. A chunk is
-//! `version u8 = 1 | snapshot id 16 | number u64 | barrier record`, integers big-endian, and the record's key is all
-//! that stands before it: a chunk opens only in its own snapshot, drawn at random, and at its own place. The first
-//! chunk holds the header with the [`Head`], the last one the trailer with the number of chunks and records and the
-//! digest of the state. Between them the records are one stream of bytes that is cut to size, so that no record is too
-//! large for a chunk. A snapshot without its trailer, or one that does not come to the trailer's digest, is refused.
+//! A snapshot is a sequence of chunks of at most [`limits::SNAPSHOT_CHUNK_BYTES`]. A chunk is `version u8 = 1 |
+//! snapshot id 16 | number u64 | barrier record`, with big-endian integers. The snapshot ID is random. Everything
+//! before the barrier record is its record key, so a chunk decrypts only in its own snapshot and at its own position.
 //!
-//! Sender and receiver hold one chunk each: the sender reads from an O(1) clone of the state as chunks are asked for,
-//! the receiver writes them, as they came, to a file without a name. A backup (`backup/mod.rs`) has the same chunks in
-//! a file, and `check.rs` looks at them without building a state. The increment of a backup has changed records in its
-//! stream, and the digest of that stream in its trailer.
+//! The first chunk holds the header with the [`Head`]. The last holds the trailer, with the chunk count, record count
+//! and state digest. In between, the records form one byte stream that is split at the chunk size, so a record can span
+//! chunks. A snapshot is rejected if its trailer is missing or its digest does not match.
+//!
+//! The sender and the receiver each hold one chunk in memory. The sender produces chunks on demand from an O(1) clone
+//! of the state, and the receiver spools them unchanged to an unnamed temporary file.
+//!
+//! A backup stores the same chunks in a file, and can be verified without building a state. In an incremental backup,
+//! the stream holds only the changed records, and the trailer holds the digest of that stream.
 
 mod error;
 mod frames;
@@ -37,22 +39,21 @@ pub(crate) use verify::SnapshotCheck;
 use crate::head::Head;
 
 const VERSION: u8 = 1;
-/// Bytes of a snapshot's id.
+/// Length of a snapshot ID.
 pub(crate) const ID_BYTES: usize = 16;
 const PREFIX_BYTES: usize = 1 + ID_BYTES + 8;
-/// Bytes of the record stream in one chunk: the rest is for the prefix, the barrier record and the frame around them.
+/// Bytes of the record stream per chunk. The remainder is overhead for the prefix, the barrier record and the frame.
 const STREAM_BYTES: usize = limits::SNAPSHOT_CHUNK_BYTES - 128;
-/// Bytes of one record of the stream with its key.
+/// Maximum size of one record in the stream, including its key.
 const RECORD_BYTES: usize = 16 << 20;
-/// Chunks of one snapshot, a TiB of them.
+/// Maximum number of chunks in a snapshot, which amounts to 1 TiB.
 const CHUNKS: u64 = 1 << 22;
 
-/// A snapshot that arrived whole.
+/// A completely received and verified snapshot.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Received {
-    /// The position of the state in the log.
+    /// The state's position in the Raft log.
     pub head: Head,
-    /// The state.
     pub state: State,
 }
 
@@ -62,7 +63,7 @@ impl fmt::Debug for Received {
     }
 }
 
-/// A chunk's snapshot and place in it.
+/// Identifies a chunk by its snapshot and its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Place {
     id: [u8; ID_BYTES],
@@ -82,7 +83,7 @@ impl Place {
         [prefix.as_slice(), &barrier.seal(SealedKind::SnapshotChunk, &prefix, frame)].concat()
     }
 
-    /// Reads the place of a chunk and the sealed rest of it.
+    /// Splits a chunk into its ID and its ciphertext.
     fn split(chunk: &[u8]) -> Result<(Self, &[u8]), SnapshotError> {
         let (&version, rest) = chunk.split_first().ok_or(SnapshotError::TooShort)?;
         if version != VERSION {

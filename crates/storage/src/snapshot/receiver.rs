@@ -1,4 +1,4 @@
-//! The receiving half: checks chunks as they come, and builds the state when all are there.
+//! The snapshot receiver. It verifies chunks as they arrive and builds the state after the last one.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -16,10 +16,10 @@ use super::{Place, Received, SnapshotError};
 use crate::digest::digest;
 use crate::schema::snapshot_frame::Kind;
 
-/// Takes the chunks of one snapshot.
+/// Receives the chunks of one snapshot.
 ///
-/// Chunks lie sealed in a spool file until the last one is there. The file has no name: it is gone when the receiver
-/// is dropped or the process ends. It need not be durable; a state that was received becomes so by a checkpoint.
+/// Chunks stay encrypted in a spool file until the last one arrives. The file is unnamed, so it disappears when the
+/// receiver is dropped or the process exits. It need not be durable, because a checkpoint persists the received state.
 pub struct SnapshotReceiver {
     frames: Frames,
     directory: PathBuf,
@@ -27,27 +27,27 @@ pub struct SnapshotReceiver {
 }
 
 impl SnapshotReceiver {
-    /// A receiver that spools in `directory`, which is made if it is missing.
+    /// Creates a receiver that spools to `directory`, creating the directory if necessary.
     ///
     /// # Errors
-    /// The spool cannot be made.
+    /// Fails if the spool file cannot be created.
     pub fn new(directory: &Path, barrier: Arc<Barrier>) -> Result<Self, SnapshotError> {
         fs::create_dir_all(directory).map_err(SnapshotError::io("make the directory of", directory))?;
         let spool = tempfile::tempfile_in(directory).map_err(SnapshotError::io("make", directory))?;
         Ok(Self { frames: Frames::new(barrier), directory: directory.to_owned(), spool: BufWriter::new(spool) })
     }
 
-    /// Has the receiver refuse states of other levels than these.
+    /// Restricts the levels that the receiver accepts to `known`.
     #[must_use]
     pub fn knowing(mut self, known: Levels) -> Self {
         self.frames.known = known;
         self
     }
 
-    /// Takes the next chunk.
+    /// Verifies and spools the next chunk.
     ///
     /// # Errors
-    /// [`SnapshotError`] names what is wrong with it; the receiver is of no use then.
+    /// After a [`SnapshotError`], the receiver must be discarded.
     pub fn push(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
         match self.frames.take(chunk)? {
             Some(_) => self.spool(chunk),
@@ -58,7 +58,7 @@ impl SnapshotReceiver {
     /// Builds the state.
     ///
     /// # Errors
-    /// [`SnapshotError`] when chunks are missing, or when they do not come to the state that was sent.
+    /// [`SnapshotError`] if chunks are missing or the result differs from the state that was sent.
     pub fn finish(self) -> Result<Received, SnapshotError> {
         let barrier = self.frames.barrier.clone();
         let Ends { head, trailer } = self.frames.finish()?;
@@ -82,7 +82,7 @@ impl SnapshotReceiver {
         }
         expect_count("records", trailer.records, records.count)?;
         let state = builder.finish()?;
-        // The digest is taken of the state, not of the bytes: what was built is what was sent.
+        // Hash the rebuilt state instead of the received bytes, to verify that it equals the sender's.
         if digest(&state)[..] == trailer.digest[..] {
             Ok(Received { head, state })
         } else {
@@ -105,7 +105,6 @@ impl fmt::Debug for SnapshotReceiver {
     }
 }
 
-/// The spooled chunks.
 struct Spool<'a> {
     file: BufReader<File>,
     directory: &'a Path,

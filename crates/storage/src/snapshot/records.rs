@@ -1,4 +1,4 @@
-//! The records of a snapshot in their stream.
+//! Parses the record stream of a snapshot.
 
 use bytes::{Buf, Bytes, BytesMut};
 use state::{Record, RecordKey, RecordKind};
@@ -7,29 +7,29 @@ use super::{RECORD_BYTES, SnapshotError};
 use crate::codec::{DecodeError, decode_exact, decode_record_from};
 use crate::schema as pb;
 
-/// A record with its key and its bytes; `None` for one that is gone.
+/// A record's key, decoded value and encoded bytes. The value is `None` for a deleted record.
 type Stored = (RecordKey, Option<Record>, Bytes);
 
-/// Finds the records in their stream.
+/// Splits the record stream into records.
 #[derive(Default)]
 pub(super) struct RecordReader {
     stream: BytesMut,
-    /// Records that were found.
+    /// Number of records read so far.
     pub(super) count: u64,
 }
 
 impl RecordReader {
-    /// Takes the next part of the stream.
+    /// Appends the next part of the stream.
     pub(super) fn push(&mut self, part: &[u8]) {
         self.stream.extend_from_slice(part);
     }
 
-    /// Returns whether the stream has ended behind a record.
+    /// Returns whether the stream ends on a record boundary.
     pub(super) fn is_at_an_end(&self) -> bool {
         self.stream.is_empty()
     }
 
-    /// The next record of a whole state; none when more of the stream is needed.
+    /// Returns the next record of a complete state, or `None` if more input is needed. A deletion is an error.
     pub(super) fn next(&mut self) -> Result<Option<(RecordKey, Record)>, SnapshotError> {
         let number = self.count;
         let Some((key, record, _)) = self.next_stored()? else { return Ok(None) };
@@ -37,7 +37,7 @@ impl RecordReader {
         Ok(Some((key, record.ok_or_else(gone)?)))
     }
 
-    /// The next entry of the stream; none when more of the stream is needed.
+    /// Returns the next record or deletion, or `None` if more input is needed.
     pub(super) fn next_stored(&mut self) -> Result<Option<Stored>, SnapshotError> {
         let Some(bytes) = self.next_bytes()? else { return Ok(None) };
         let read = read_record(bytes).map_err(|source| SnapshotError::DecodeRecord { number: self.count, source })?;

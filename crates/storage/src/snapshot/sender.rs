@@ -1,4 +1,4 @@
-//! The sending half: chunks of a state, made as they are asked for.
+//! The snapshot sender, which produces a state's chunks on demand.
 
 use std::sync::Arc;
 
@@ -14,16 +14,16 @@ use crate::head::Head;
 use crate::schema::snapshot_frame::Kind;
 use crate::schema::{self as pb, FORMAT};
 
-/// The chunks of one snapshot, in order. Each call does the work for one chunk and blocks for that long.
+/// The chunks of one snapshot, in order. Each call to `next` blocks while it produces one chunk.
 pub type Chunks = Box<dyn Iterator<Item = Vec<u8>> + Send>;
 
-/// Records in the order of their keys. `None` stands for a record that is gone, which only increments of backups have.
+/// Records in key order. `None` marks a deleted record and occurs only in incremental backups.
 pub(crate) type Entries = Box<dyn Iterator<Item = (RecordKey, Option<Record>)> + Send>;
 
-/// Makes snapshots for peers.
+/// Creates snapshots for peers.
 pub trait SnapshotSource: Send + Sync {
-    /// The sealed chunks of `state`, none larger than [`types::limits::SNAPSHOT_CHUNK_BYTES`]. The head travels in the
-    /// first of them.
+    /// Returns the encrypted chunks of `state`, each at most [`types::limits::SNAPSHOT_CHUNK_BYTES`]. The first one
+    /// carries `head`.
     fn chunks(self: Arc<Self>, head: Head, state: State) -> Chunks;
 }
 
@@ -33,7 +33,7 @@ impl SnapshotSource for Barrier {
     }
 }
 
-/// The chunks of the snapshot with that id, which must have been drawn for it.
+/// Returns the chunks of a snapshot. `id` must be random and used for this snapshot only.
 pub(crate) fn chunks_of(barrier: Arc<Barrier>, id: [u8; ID_BYTES], head: Head, level: Level, left: Entries) -> Chunks {
     Box::new(Sender {
         barrier,
@@ -45,7 +45,6 @@ pub(crate) fn chunks_of(barrier: Arc<Barrier>, id: [u8; ID_BYTES], head: Head, l
     })
 }
 
-/// All records of a state.
 pub(crate) fn entries_of(state: &State) -> Entries {
     Box::new(state.records().map(|(key, record)| (key, Some(record))))
 }
@@ -53,11 +52,11 @@ pub(crate) fn entries_of(state: &State) -> Entries {
 struct Sender {
     barrier: Arc<Barrier>,
     place: Place,
-    /// Gone when its frame is.
+    /// `None` once the header has been emitted.
     head: Option<Head>,
     level: Level,
     records: Records,
-    /// Gone when the trailer is.
+    /// `None` once the trailer has been emitted.
     digest: Option<StateDigest>,
 }
 
@@ -95,16 +94,16 @@ impl Iterator for Sender {
     }
 }
 
-/// The stream of a state's records.
+/// Encodes records into the snapshot's byte stream.
 struct Records {
     left: Entries,
-    /// Bytes that are in no chunk yet.
+    /// Encoded bytes not yet emitted in a chunk.
     stream: BytesMut,
     count: u64,
 }
 
 impl Records {
-    /// The next part of the stream; a short one only at its end.
+    /// Returns the next part of the stream. Only the last part is shorter than a full chunk.
     fn next_part(&mut self, digest: &mut StateDigest) -> Option<Bytes> {
         while self.stream.len() < STREAM_BYTES {
             let Some((key, record)) = self.left.next() else { break };

@@ -36,7 +36,7 @@ fn receive(barrier: &Arc<Barrier>, chunks: &[Vec<u8>]) -> Result<Received, Snaps
     receiver.finish()
 }
 
-/// Seals frames as the sender does, also malformed ones.
+/// Encrypts frames as the sender does, but allows malformed ones.
 fn seal(barrier: &Barrier, frames: Vec<Kind>) -> Vec<Vec<u8>> {
     let frames = frames.into_iter().map(|kind| pb::SnapshotFrame { kind: Some(kind) }.encode_to_vec());
     frames.zip(0..).map(|(frame, number)| Place { id: [7; 16], number }.seal(barrier, &frame)).collect()
@@ -180,7 +180,7 @@ fn a_state_of_a_level_that_is_not_known_is_refused_before_anything_else_is_read(
     let mut frames = unseal(&barrier, &send(&barrier, &history(50)));
     let Kind::Header(header) = &mut frames[0] else { panic!("no header") };
     header.level = Level::NEWEST.next().0;
-    // As if the rest had changed its form.
+    // Simulate a newer format for the rest of the header.
     header.cluster = Bytes::new();
     let refused = receive(&barrier, &seal(&barrier, frames)).unwrap_err();
     assert!(matches!(refused, SnapshotError::Level(_)), "{refused}");

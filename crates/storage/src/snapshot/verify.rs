@@ -1,4 +1,4 @@
-//! A check of a snapshot in constant memory: it opens and decodes everything, and builds no state.
+//! Verifies a snapshot in constant memory, by decrypting and decoding every record without building a state.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +14,7 @@ use super::{ID_BYTES, SnapshotError};
 use crate::digest::StateDigest;
 use crate::head::Head;
 
-/// Reads the chunks of one snapshot, and keeps a digest and some counts of them.
+/// Consumes the chunks of one snapshot, computing their digest and record counts.
 pub(crate) struct SnapshotCheck {
     frames: Frames,
     records: RecordReader,
@@ -22,25 +22,25 @@ pub(crate) struct SnapshotCheck {
     counts: BTreeMap<RecordKind, u64>,
 }
 
-/// A snapshot that is whole, and whose records have the digest of the state that was sent.
+/// Summary of a complete snapshot whose records match the sender's digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checked {
-    /// The position of the state in the log.
+    /// The state's position in the Raft log.
     pub head: Head,
-    /// The digest of the records. For a whole state it is that of [`crate::digest()`].
+    /// The digest of the records. For a complete state, it equals [`crate::digest()`].
     pub digest: [u8; 32],
     counts: BTreeMap<RecordKind, u64>,
 }
 
 impl Checked {
-    /// Number of the records of a kind.
+    /// Returns the number of records of `kind`.
     pub fn count(&self, kind: RecordKind) -> u64 {
         self.counts.get(&kind).copied().unwrap_or_default()
     }
 }
 
 impl SnapshotCheck {
-    /// A check of the snapshot with that id.
+    /// Creates a verifier for the snapshot with the given ID.
     pub(crate) fn new(barrier: Arc<Barrier>, known: Levels, id: [u8; ID_BYTES]) -> Self {
         let mut frames = Frames::new(barrier);
         frames.known = known;
@@ -48,8 +48,8 @@ impl SnapshotCheck {
         Self { frames, records: RecordReader::default(), digest: StateDigest::default(), counts: BTreeMap::new() }
     }
 
-    /// Takes the next chunk, and shows the records that end in it until one call breaks off. `None` is a record that is
-    /// gone.
+    /// Processes the next chunk and calls `each` for every record that ends in it, until `each` breaks. `None` marks a
+    /// deleted record.
     pub(crate) fn push(
         &mut self,
         chunk: &[u8],
@@ -67,7 +67,7 @@ impl SnapshotCheck {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// The result, once all chunks have come.
+    /// Completes the verification after the last chunk.
     pub(crate) fn finish(self) -> Result<Checked, SnapshotError> {
         let Ends { head, trailer } = self.frames.finish()?;
         if !self.records.is_at_an_end() {

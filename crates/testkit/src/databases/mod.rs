@@ -1,8 +1,7 @@
-//! Real database servers: PostgreSQL, MariaDB, MySQL and MongoDB, each in a directory of its own, with TLS and a user
-//! that may do all.
+//! Real PostgreSQL, MariaDB, MySQL and MongoDB servers for tests. Each has its own directory, TLS and a superuser.
 //!
-//! They run as `nobody` if the tests run as root, since most refuse root. They keep nothing: no test is about their
-//! disks.
+//! If the tests run as root, PostgreSQL and MariaDB run as `nobody`, because they refuse to run as root. Durability is
+//! turned off, since no test depends on it.
 
 mod pooler;
 mod replica_set;
@@ -29,29 +28,24 @@ use crate::wait::{PATIENCE, until_async};
 pub use pooler::Pooler;
 pub use users::Blocked;
 
-/// The user who may do all, in each.
+/// The name of the superuser on every server.
 pub const MASTER: &str = "master";
-/// The password.
 pub const MASTER_PASSWORD: &str = "of the master, for tests only";
-/// The numbers of Linux's `nobody` and its group.
+/// The UID and GID of `nobody` on Linux.
 const NOBODY: u32 = 65_534;
-/// Another program may take the port before the server has it.
+/// Number of start attempts. Another process may take the port before the server binds it.
 const ATTEMPTS: usize = 5;
 
-/// The software of a server.
+/// A database product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Software {
-    /// PostgreSQL.
     Postgres,
-    /// MariaDB.
     MariaDb,
-    /// MySQL.
     MySql,
-    /// MongoDB.
     MongoDb,
 }
 
-/// A server that ends with this value.
+/// A running database server, which is stopped on drop.
 #[derive(Debug)]
 pub struct DatabaseServer {
     software: Software,
@@ -62,10 +56,7 @@ pub struct DatabaseServer {
 }
 
 impl DatabaseServer {
-    /// Starts a server on 127.0.0.1. Its certificate is for that address.
-    ///
-    /// # Errors
-    /// When the software is missing, or does not start.
+    /// Starts a server on 127.0.0.1, with a certificate for that address.
     pub async fn start(software: Software) -> Result<Self> {
         Self::run(&Programs::find(software)?).await
     }
@@ -88,7 +79,7 @@ impl DatabaseServer {
             });
             if started.await? {
                 let server = Self { software, port, ca, process, dir };
-                // The members of a replica set get their users from the first.
+                // Replica set members get their users from the first member.
                 if software == Software::MongoDb && !programs.is_member {
                     server.create_master().await?;
                 }
@@ -98,17 +89,16 @@ impl DatabaseServer {
         bail!("{software:?} does not start: {}", fs::read_to_string(dir.path().join("log")).unwrap_or_default())
     }
 
-    /// The port on 127.0.0.1.
     pub const fn port(&self) -> u16 {
         self.port
     }
 
-    /// The authority of its certificate, PEM.
+    /// Returns the PEM certificate of the CA that signed the server's certificate.
     pub fn ca(&self) -> &str {
         &self.ca
     }
 
-    /// The value of `engine` in the server's secrets.
+    /// Returns the value of `engine` in secrets for this server.
     pub const fn engine(&self) -> &'static str {
         match self.software {
             Software::Postgres => "postgres",
@@ -118,25 +108,19 @@ impl DatabaseServer {
         }
     }
 
-    /// The value of a secret in the form that AWS gives it.
+    /// Returns a secret value in AWS's format for database credentials.
     pub fn secret(&self, user: &str, password: &str) -> Value {
         json!({
             "engine": self.engine(), "host": "127.0.0.1", "port": self.port, "username": user, "password": password,
         })
     }
 
-    /// The authority that MySQL has made for itself, PEM, and whose certificate has no host in it.
-    ///
-    /// # Errors
-    /// When there is none.
+    /// Returns the PEM certificate of the CA that MySQL generated itself. The server certificate that it issued has no
+    /// host name.
     pub fn own_ca(&self) -> Result<String> {
         Ok(fs::read_to_string(self.dir.path().join("data/ca.pem"))?)
     }
 
-    /// The server's log.
-    ///
-    /// # Errors
-    /// When that cannot be read.
     pub fn log(&self) -> Result<String> {
         Ok(fs::read_to_string(self.dir.path().join("log"))?)
     }
@@ -144,8 +128,8 @@ impl DatabaseServer {
 
 impl Drop for DatabaseServer {
     fn drop(&mut self) {
-        // The signal ends the server at once: PostgreSQL would leave its processes behind if it were killed, and
-        // MariaDB would write all it has.
+        // Stop immediately. PostgreSQL gets SIGQUIT, because SIGKILL would orphan its child processes. The others get
+        // SIGKILL, because MariaDB would otherwise flush all its data.
         signal(self.process.id(), if self.software == Software::Postgres { Signal::QUIT } else { Signal::KILL });
         let _ended = self.process.wait();
     }
@@ -154,7 +138,7 @@ impl Drop for DatabaseServer {
 struct Programs {
     software: Software,
     directory: PathBuf,
-    /// True for a member of a replica set of MongoDB.
+    /// Whether the server is a member of a MongoDB replica set.
     is_member: bool,
 }
 
@@ -169,7 +153,7 @@ impl Programs {
         Ok(Self { software, directory, is_member: false })
     }
 
-    /// Makes an empty database; with the master, if that can be done before the server runs.
+    /// Initializes an empty data directory, including the superuser if that is possible before the server starts.
     fn install(&self, dir: &Path) -> Result<()> {
         let data = format!("{}/data", dir.display());
         let install = match self.software {
@@ -210,7 +194,7 @@ impl Programs {
                     ("ssl_cert_file", path("certificate.pem")),
                     ("ssl_key_file", path("key.pem")),
                     ("fsync", "off".to_owned()),
-                    // A password in a statement would be seen there.
+                    // Log all statements, so that tests can detect a password in one.
                     ("log_statement", "all".to_owned()),
                 ] {
                     settings.extend(["-c".to_owned(), format!("{name}={value}")]);
@@ -257,12 +241,12 @@ impl Programs {
                     ("port", port.to_string()),
                     ("bind_ip", "127.0.0.1".to_owned()),
                     ("dbpath", path("data")),
-                    // Members speak to each other without TLS, since each has an authority of its own.
+                    // Members connect to each other without TLS, because each has its own CA.
                     ("tlsMode", "allowTLS".to_owned()),
                     ("tlsCertificateKeyFile", path("both.pem")),
                     ("tlsCAFile", path("ca.pem")),
                     ("wiredTigerCacheSizeGB", "0.25".to_owned()),
-                    // The least there is: a login takes a test long enough.
+                    // Use the minimum iteration count to keep logins fast.
                     ("setParameter", "scramSHA256IterationCount=5000".to_owned()),
                 ] {
                     settings.push(format!("--{name}={value}"));
@@ -284,7 +268,7 @@ impl Programs {
     fn is_ready(&self, dir: &Path) -> bool {
         let has_logged = |line: &str| fs::read_to_string(dir.join("log")).is_ok_and(|log| log.contains(line));
         match self.software {
-            // The last line of the file is the state of the server.
+            // The last line of the file holds the server's status.
             Software::Postgres => fs::read_to_string(dir.join("data/postmaster.pid"))
                 .is_ok_and(|file| file.lines().last().is_some_and(|state| state.trim() == "ready")),
             Software::MariaDb | Software::MySql => has_logged("ready for connections"),
@@ -292,11 +276,11 @@ impl Programs {
         }
     }
 
-    /// A program with the settings of `nobody`, and with its rights if ours are root's.
+    /// Returns a command with a clean environment. If the tests run as root, it runs as `nobody` where possible.
     fn command(&self, program: &Path, dir: &Path) -> Command {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", "/usr/bin:/bin:/usr/sbin:/sbin").env("HOME", dir).current_dir(dir);
-        // Programs under `target/` may be where only root may enter.
+        // MongoDB and MySQL are installed under `target/`, which may be accessible only to root.
         if geteuid().is_root() && !matches!(self.software, Software::MongoDb | Software::MySql) {
             command.uid(NOBODY).gid(NOBODY);
         }
@@ -304,15 +288,12 @@ impl Programs {
     }
 }
 
-/// The certificate of an authority that no server has, PEM.
-///
-/// # Errors
-/// When there are no random numbers.
+/// Returns the PEM certificate of a CA that no server uses.
 pub fn foreign_ca() -> Result<String> {
     Ok(authority()?.1)
 }
 
-/// A new authority, and its certificate, PEM.
+/// Generates a CA and returns it with its PEM certificate.
 fn authority() -> Result<(Issuer<'static, KeyPair>, String)> {
     let mut ca = CertificateParams::default();
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -321,7 +302,7 @@ fn authority() -> Result<(Issuer<'static, KeyPair>, String)> {
     Ok((Issuer::new(ca, key), certificate))
 }
 
-/// An authority, and a certificate of it for 127.0.0.1, in the files `ca.pem`, `certificate.pem` and `key.pem`.
+/// Generates a CA and a server certificate for 127.0.0.1, and writes `ca.pem`, `certificate.pem` and `key.pem`.
 pub(crate) fn write_certificates(dir: &Path) -> Result<String> {
     let (ca, ca_pem) = authority()?;
     let key = KeyPair::generate()?;
@@ -340,7 +321,7 @@ fn write(path: &Path, content: &str) -> Result<()> {
     own(path)
 }
 
-/// Gives a file to the user that the server runs as.
+/// Changes a file's owner to the user that the server runs as.
 fn own(path: &Path) -> Result<()> {
     if geteuid().is_root() {
         chown(path, Some(NOBODY), Some(NOBODY))?;

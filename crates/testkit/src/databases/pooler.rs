@@ -1,4 +1,4 @@
-//! PgBouncer in front of a PostgreSQL.
+//! PgBouncer in front of a PostgreSQL server.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
@@ -12,7 +12,8 @@ use super::{DatabaseServer, MASTER, MASTER_PASSWORD, Programs, own, write};
 use crate::process::signal;
 use crate::wait::{PATIENCE, until_async};
 
-/// A pooler that ends with this value. It asks its server for the passwords of users, and has the server's certificate.
+/// A running PgBouncer, which is stopped on drop. It looks up users' passwords on its server and uses the server's
+/// certificate.
 #[derive(Debug)]
 pub struct Pooler {
     port: u16,
@@ -21,10 +22,7 @@ pub struct Pooler {
 }
 
 impl Pooler {
-    /// Starts a pooler on 127.0.0.1 that passes server connections on after each `session` or `transaction`.
-    ///
-    /// # Errors
-    /// When the program is missing, or does not start.
+    /// Starts PgBouncer on 127.0.0.1. `mode` is the pool mode: `session` or `transaction`.
     pub async fn start(server: &DatabaseServer, mode: &str) -> Result<Self> {
         let program = crate::tool("pgbouncer")?;
         let dir = TempDir::with_prefix("conclave-pooler-")?;
@@ -52,7 +50,6 @@ impl Pooler {
         Ok(pooler)
     }
 
-    /// The port on 127.0.0.1.
     pub const fn port(&self) -> u16 {
         self.port
     }

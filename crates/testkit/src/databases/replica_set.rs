@@ -1,4 +1,4 @@
-//! A replica set of MongoDB: three servers, one of which takes changes.
+//! A three-member MongoDB replica set.
 
 use anyhow::Result;
 use mongodb::bson::{Document, doc};
@@ -6,16 +6,12 @@ use mongodb::bson::{Document, doc};
 use super::{DatabaseServer, Programs, Software};
 use crate::wait::{PATIENCE, until_async};
 
-/// The name of the set.
 pub(super) const NAME: &str = "members";
-/// The password by which the members know each other.
+/// The shared key with which members authenticate to each other.
 pub(super) const KEY: &str = "ofTheMembersForTestsOnly";
 
 impl DatabaseServer {
-    /// Starts the members of a replica set. The first of them is the primary, until it ends.
-    ///
-    /// # Errors
-    /// When the software is missing, or does not start.
+    /// Starts the members of a replica set. The first is the primary until it stops.
     pub async fn start_replica_set() -> Result<Vec<Self>> {
         let programs = Programs { is_member: true, ..Programs::find(Software::MongoDb)? };
         let member = || Box::pin(Self::run(&programs));
@@ -32,15 +28,12 @@ impl DatabaseServer {
         Ok(members)
     }
 
-    /// Returns whether a member takes changes.
-    ///
-    /// # Errors
-    /// When it does not answer.
+    /// Returns whether this member is the primary.
     pub async fn is_primary(&self) -> Result<bool> {
         Ok(self.mongodb(None, doc! {"isMaster": 1}).await?.get_bool("ismaster")?)
     }
 
-    /// The host and port.
+    /// Returns `host:port`.
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }

@@ -1,4 +1,5 @@
-//! Empty databases. Each software makes one, which takes MySQL several seconds, and each server gets a copy.
+//! A cache of initialized data directories. Initialization takes several seconds for MySQL, so it runs once per product
+//! and each server gets a copy.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -10,15 +11,12 @@ use rustix::process::geteuid;
 
 use super::MASTER_PASSWORD;
 
-/// A file that marks cargo's folder for what it builds.
+/// The file that identifies Cargo's target directory.
 const MARK: &str = "CACHEDIR.TAG";
-/// The folder in there for the databases.
+/// The subdirectory of the target directory that holds the cache.
 const FOLDER: &str = "databases";
 
-/// Runs a command that makes the database `dir/data`, or copies what it has made before.
-///
-/// # Errors
-/// When either fails.
+/// Creates `dir/data` by running `install`, or by copying its cached result.
 pub(super) fn make(mut install: Command, dir: &Path) -> Result<()> {
     let data = dir.join("data");
     let kept = place(&install, dir);
@@ -33,19 +31,20 @@ pub(super) fn make(mut install: Command, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The place of what this command makes, whatever `dir` is; `None` for tests that run outside of cargo's folder.
+/// Returns the cache path for this command's result, independent of `dir`. Returns `None` if the tests run outside
+/// Cargo's target directory.
 fn place(install: &Command, dir: &Path) -> Option<PathBuf> {
     let tests = std::env::current_exe().ok()?;
     let target = tests.ancestors().find(|folder| folder.join(MARK).is_file())?;
     let command = format!("{install:?}").replace(dir.to_str()?, "");
-    // Another version may have come in the place of the program.
+    // The binary may have been replaced by another version.
     let program = fs::metadata(install.get_program()).ok()?.modified().ok()?;
     let mut hasher = DefaultHasher::new();
     (command, program, MASTER_PASSWORD, geteuid().as_raw()).hash(&mut hasher);
     Some(target.join(FOLDER).join(format!("{:016x}", hasher.finish())))
 }
 
-/// Keeps a copy for the next servers. It is no failure if there is no space, or if another process was faster.
+/// Caches a copy for later servers. Failures, such as a full disk or a race with another process, are ignored.
 fn keep(data: &Path, place: &Path) {
     let unfinished = place.with_extension(std::process::id().to_string());
     let _exists = place.parent().map(fs::create_dir_all);
@@ -54,7 +53,7 @@ fn keep(data: &Path, place: &Path) {
     }
 }
 
-/// Copies a folder with the owners and permissions that servers insist on.
+/// Copies a directory, preserving the ownership and permissions that the servers require.
 fn copy(from: &Path, to: &Path) -> Result<()> {
     let copied = Command::new("cp").arg("--archive").args([from, to]).output()?;
     ensure!(copied.status.success(), "{}", String::from_utf8_lossy(&copied.stderr));

@@ -1,4 +1,4 @@
-//! The users of a real server, made and asked by the databases' own drivers, past the code that a test is about.
+//! Manages and inspects database users through the databases' own drivers, independently of the code under test.
 
 use anyhow::{Context, Result};
 use mongodb::bson::{Bson, Document, doc};
@@ -16,14 +16,11 @@ use super::{DatabaseServer, MASTER, MASTER_PASSWORD, Software};
 const ACCESS_DENIED: u16 = 1045;
 /// The database that holds MongoDB's users.
 const ADMIN: &str = "admin";
-/// The role of MongoDB's users, who may not change their own passwords without one.
+/// The MongoDB role that allows users to change their own password, which they cannot do by default.
 const CHANGES_ITSELF: &str = "changesItself";
 
 impl DatabaseServer {
-    /// Makes a user with a password, neither of which can leave its quotes. It may change its own password.
-    ///
-    /// # Errors
-    /// When the server refuses.
+    /// Creates a user who may change their own password. The name and password are safely quoted.
     pub async fn create_user(&self, name: &str, password: &str) -> Result<()> {
         match self.software {
             Software::Postgres => {
@@ -40,10 +37,6 @@ impl DatabaseServer {
         }
     }
 
-    /// Gives a user another password.
-    ///
-    /// # Errors
-    /// When the server refuses.
     pub async fn set_password(&self, name: &str, password: &str) -> Result<()> {
         match self.software {
             Software::Postgres => {
@@ -62,10 +55,7 @@ impl DatabaseServer {
         }
     }
 
-    /// Gives a user a right that new ones do not have.
-    ///
-    /// # Errors
-    /// When the server refuses.
+    /// Grants a user a privilege that new users do not have.
     pub async fn grant(&self, user: &str) -> Result<()> {
         match self.software {
             Software::Postgres => self.ask(&format!("GRANT pg_monitor TO {}", quoted(user, '"'))).await.map(drop),
@@ -76,10 +66,7 @@ impl DatabaseServer {
         }
     }
 
-    /// Returns whether a user has the right that [`Self::grant`] gives.
-    ///
-    /// # Errors
-    /// When the server refuses.
+    /// Returns whether a user has the privilege from [`Self::grant`].
     pub async fn is_granted(&self, user: &str) -> Result<bool> {
         match self.software {
             Software::Postgres => {
@@ -99,10 +86,10 @@ impl DatabaseServer {
         }
     }
 
-    /// Returns whether the server takes the user and the password of a secret's value.
+    /// Returns whether the server accepts the user name and password in a secret value.
     ///
     /// # Errors
-    /// When it neither takes nor refuses the login.
+    /// Fails if the login fails for any reason other than bad credentials.
     pub async fn takes(&self, secret: &Value) -> Result<bool> {
         let text = |name: &str| secret[name].as_str().with_context(|| format!("the secret has no {name}"));
         let (user, password) = (text("username")?, text("password")?);
@@ -122,10 +109,7 @@ impl DatabaseServer {
         }
     }
 
-    /// Makes changes of users wait until the answer is released, or until the changes time out.
-    ///
-    /// # Errors
-    /// When the server refuses.
+    /// Blocks changes to users until the returned guard is released or the changes time out.
     pub async fn block_changes(&self) -> Result<Blocked<'_>> {
         Ok(match self.software {
             Software::Postgres => {
@@ -145,10 +129,7 @@ impl DatabaseServer {
         })
     }
 
-    /// Number of changes of users that wait.
-    ///
-    /// # Errors
-    /// When the server refuses.
+    /// Returns the number of blocked user changes.
     pub async fn waiting_changes(&self) -> Result<usize> {
         let waiting = match self.software {
             Software::Postgres => "SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
@@ -163,10 +144,8 @@ impl DatabaseServer {
         Ok(self.ask(waiting).await?.len())
     }
 
-    /// Number of sessions that the server would end if nothing came for a while. MongoDB ends none.
-    ///
-    /// # Errors
-    /// When the server refuses.
+    /// Returns the number of sessions that the server's idle timeout would close. Always 0 for MongoDB, which closes
+    /// none.
     pub async fn idle_sessions(&self) -> Result<usize> {
         let idle = match self.software {
             Software::Postgres => "SELECT pid FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'",
@@ -178,17 +157,14 @@ impl DatabaseServer {
         Ok(self.ask(idle).await?.len())
     }
 
-    /// The first user of MongoDB, which any client on this machine may make, and the role of the others.
+    /// Creates MongoDB's first user, which any local client may do, and the role for other users.
     pub(super) async fn create_master(&self) -> Result<()> {
         self.mongodb(None, doc! {"createUser": MASTER, "pwd": MASTER_PASSWORD, "roles": ["root"]}).await?;
         let own_password = doc! {"resource": {"db": ADMIN, "collection": ""}, "actions": ["changeOwnPassword"]};
         self.command(doc! {"createRole": CHANGES_ITSELF, "privileges": [own_password], "roles": []}).await.map(drop)
     }
 
-    /// Has the master carry out a statement, and answers the first column.
-    ///
-    /// # Errors
-    /// When the server refuses.
+    /// Runs a statement as the superuser and returns the first column of the result.
     pub async fn ask(&self, statement: &str) -> Result<Vec<String>> {
         if self.software == Software::Postgres {
             let rows = self.postgres(MASTER, MASTER_PASSWORD).await?.simple_query(statement).await?;
@@ -204,10 +180,7 @@ impl DatabaseServer {
         Ok(rows)
     }
 
-    /// Runs a command as MongoDB's master user.
-    ///
-    /// # Errors
-    /// When the server refuses.
+    /// Runs a MongoDB command as the superuser.
     pub async fn command(&self, command: Document) -> Result<Document> {
         Ok(self.mongodb(Some((MASTER, MASTER_PASSWORD)), command).await?)
     }
@@ -243,23 +216,20 @@ impl DatabaseServer {
     }
 }
 
-/// A server on which users cannot be changed.
+/// A lock that blocks changes to a server's users.
 #[derive(Debug)]
 #[must_use]
 pub enum Blocked<'a> {
-    /// By a session of PostgreSQL.
+    /// Held by a PostgreSQL session.
     Postgres(Client),
-    /// By a session of MariaDB.
+    /// Held by a MariaDB or MySQL session.
     MariaDb(Conn),
-    /// A MongoDB, by itself.
+    /// Held by the MongoDB server itself.
     MongoDb(&'a DatabaseServer),
 }
 
 impl Blocked<'_> {
-    /// Lets changes go on.
-    ///
-    /// # Errors
-    /// When the server refuses.
+    /// Releases the lock.
     pub async fn release(self) -> Result<()> {
         match self {
             Self::Postgres(client) => drop(client),
@@ -270,7 +240,7 @@ impl Blocked<'_> {
     }
 }
 
-/// The right that [`DatabaseServer::grant`] gives a user of MongoDB.
+/// Returns the role that [`DatabaseServer::grant`] grants to a MongoDB user.
 fn right() -> Document {
     doc! {"role": "readWrite", "db": "app"}
 }
@@ -279,7 +249,7 @@ fn quoted(text: &str, quote: char) -> String {
     format!("{quote}{}{quote}", text.replace(quote, &format!("{quote}{quote}")))
 }
 
-/// A text in MariaDB.
+/// Quotes `text` as a MariaDB string literal.
 fn literal(text: &str) -> String {
     quoted(&text.replace('\\', "\\\\"), '\'')
 }

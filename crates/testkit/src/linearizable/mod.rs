@@ -1,15 +1,14 @@
-//! The check for linearizability. It looks for one instant between the invocation and the completion of each operation,
-//! such that all operations, one after the other, answer as one copy of the secret would.
+//! A linearizability checker. It looks for a linearization point between each operation's invocation and completion,
+//! such that the resulting sequence behaves like a single copy of the secret.
 //!
-//! Secrets are independent objects, so each one's operations are a history of their own (Herlihy and Wing: such a
-//! history is linearizable when the parts are). For each the search of Wing and Gong tries the operations
-//! that may come next, and goes back when none fits; as Lowe showed, it need not go on from a set of operations and a
-//! state that it has been to before.
+//! Secrets are independent objects and linearizability is compositional (Herlihy and Wing), so each secret's history is
+//! checked separately. The Wing and Gong search tries each operation that could come next and backtracks when none
+//! fits. Following Lowe, it skips combinations of linearized operations and state that it has already visited.
 //!
-//! An operation of unknown fate may take effect at any time after its invocation, or never. Many of them
-//! would make the search long; `register::events` says which of them matter and until when.
+//! An operation with an unknown outcome may take effect at any time after its invocation, or never. Many of these would
+//! make the search slow, so a preprocessing step drops the irrelevant ones and bounds the rest.
 //!
-//! Deliberately not here: operations on several secrets, such as ListSecrets.
+//! Operations that span several secrets, such as ListSecrets, are out of scope.
 
 mod register;
 mod search;
@@ -23,30 +22,29 @@ use std::fmt;
 use crate::history::{History, Operation};
 use search::Search;
 
-/// Steps that the search of one secret's history may take: some seconds.
+/// The search budget for one secret's history, equivalent to a few seconds.
 const STEPS: u64 = 4_000_000;
 
-/// The size of a check.
+/// Statistics of a successful check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Checked {
     /// Number of secrets.
     pub keys: usize,
-    /// Operations of all of them.
+    /// Total number of operations.
     pub operations: usize,
-    /// Operations of the secret that had most.
+    /// The largest number of operations on one secret.
     pub most: usize,
 }
 
-/// The reason why a history does not pass.
+/// Why a history did not pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// The history is not linearizable.
     Violation(Violation),
-    /// The search was given up: nothing is known.
+    /// The search exceeded its budget without a verdict.
     Undecided {
-        /// The secret.
         key: String,
-        /// The operations.
+        /// Number of operations on the secret.
         operations: usize,
     },
 }
@@ -54,20 +52,19 @@ pub enum Failure {
 /// A part of a secret's history that is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The secret.
     pub key: String,
-    /// Of so many operations.
+    /// Number of operations in the secret's full history.
     pub of: usize,
     /// Number of other secrets with a violation.
     pub others: usize,
-    /// Up to the first completion that cannot be, without the reads that have no part in it.
+    /// The operations up to the first impossible completion, without irrelevant reads.
     pub operations: Vec<Operation>,
 }
 
 /// Checks the history of every secret.
 ///
 /// # Errors
-/// The shortest violation; if there is none, the first secret that could not be decided.
+/// Returns the shortest violation or, if there is none, the first secret whose check was inconclusive.
 pub fn check(history: &History) -> Result<Checked, Failure> {
     let mut checked = Checked::default();
     let mut violated = Vec::new();
@@ -103,7 +100,7 @@ enum Verdict {
     Undecided,
 }
 
-/// Decides the history of one secret.
+/// Checks the history of one secret.
 fn decide(operations: &[Operation]) -> Verdict {
     Search::new(register::events(operations)).run(STEPS)
 }

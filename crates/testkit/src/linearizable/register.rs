@@ -1,22 +1,23 @@
-//! One secret as the search sees it: absent, or a current version.
+//! The sequential model of a secret: a register that is either empty or holds the current version.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Operation, Outcome, Request};
 
-/// The current version by number; `None` when there is no secret.
+/// The number of the current version, or `None` if the secret does not exist.
 pub(super) type State = Option<u32>;
 
 /// An operation with the interval in which it takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Event {
     pub(super) invoked: u64,
-    /// `None`: at any later time, or never.
+    /// `None` if the operation may take effect at any later time, or never.
     pub(super) completed: Option<u64>,
     pub(super) step: Step,
 }
 
-/// The effect of an operation on the state, and its answer. Steps whose names end in `If...` have an unknown fate.
+/// An operation's effect on the state, together with its observed result. Variants with `If` in their name have an
+/// unknown outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Create(u32),
@@ -33,7 +34,7 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// The state afterwards; `None` when it would not have been answered so.
+    /// Returns the next state, or `None` if the observed result is impossible in `state`.
     pub(super) fn on(self, state: State) -> Option<State> {
         match self {
             Self::Create(version) => state.is_none().then_some(Some(version)),
@@ -50,7 +51,7 @@ impl Step {
         }
     }
 
-    /// The version without which it could not be answered so.
+    /// Returns the version that must be current for the observed result.
     pub(super) fn needs(self) -> Option<u32> {
         match self {
             Self::Is(version) | Self::Swap { from: version, .. } => Some(version),
@@ -58,7 +59,7 @@ impl Step {
         }
     }
 
-    /// The version that is current when it has changed something.
+    /// Returns the version that this step makes current if it takes effect.
     pub(super) fn makes(self) -> Option<u32> {
         match self {
             Self::Create(version)
@@ -70,24 +71,24 @@ impl Step {
         }
     }
 
-    /// Returns whether the step changes nothing in any state.
+    /// Returns whether the step never changes the state.
     pub(super) fn only_looks(self) -> bool {
         matches!(self, Self::IsAbsent | Self::IsPresent | Self::Is(_) | Self::IsAnotherThan(_))
     }
 }
 
-/// The operations that matter, each with its interval.
+/// Returns the operations that constrain the order, each with its interval.
 ///
 /// # Correctness
-/// What is refused whatever the state, and a get without an answer, bind nothing. For a write of unknown fate, whose
-/// version no other operation makes current:
-/// * seen by an operation that completed, it took effect, and before that completion;
-/// * named by no other operation, it is as good as never sent: whatever order there is with it is one without it, since
-///   nobody saw its version current. Unless it made the secret (a create), or a swap was told afterwards that another
-///   version is current, which might have been this one.
+/// Requests rejected regardless of the state, and gets without a response, impose no constraint. Consider a write with
+/// an unknown outcome whose version no other operation makes current:
+/// * If a completed operation observed the version, the write took effect before that completion.
+/// * If no other operation mentions the version, the write can be treated as never sent. Nobody saw its version as
+///   current, so any valid order remains valid without it. There are two exceptions: the write is a create, or a later
+///   swap found that another version was current, which might have been this one.
 ///
-/// An acknowledged write, too, took effect before the first completion that saw it. Deletes and swaps of unknown fate
-/// stay open: what they leave may come about in other ways.
+/// An acknowledged write also took effect before the first completion that observed it. Deletes and swaps with an
+/// unknown outcome stay open, because the states that they produce can also arise in other ways.
 pub(super) fn events(operations: &[Operation]) -> Vec<Event> {
     let mut numbers = Numbers::default();
     let sightings = Sightings::of(operations);
@@ -130,21 +131,21 @@ fn event(operation: &Operation, sightings: &Sightings<'_>, numbers: &mut Numbers
         (_, Outcome::Absent) => at(answered, Step::IsAbsent),
         (_, Outcome::Exists) => at(answered, Step::IsPresent),
         (Request::Swap { from, .. }, Outcome::NotCurrent) => at(answered, Step::IsAnotherThan(numbers.of(from))),
-        // Answers to other requests than were sent: no state gives them.
+        // The result does not fit the request, so no state can produce it.
         (Request::Get, Outcome::Done) | (_, Outcome::NotCurrent) => at(answered, Step::Is(Numbers::NOBODYS)),
     }
 }
 
-/// The versions that reads have seen, and the latest times.
+/// Which versions were observed, and when.
 #[derive(Debug, Default)]
 struct Sightings<'a> {
-    /// Completion times of the reads that have seen a version.
+    /// For each version, the completion ticks of the operations that observed it.
     seen: BTreeMap<&'a str, Vec<u64>>,
-    /// Versions that are named by anything but the write that makes them.
+    /// Versions mentioned by any operation other than the write that creates them.
     named: BTreeSet<&'a str>,
-    /// Versions that a swap makes current: a read that sees one need not have seen the write that made it.
+    /// Versions that a swap makes current. A read of one may have observed the swap rather than the original write.
     restored: BTreeSet<&'a str>,
-    /// The last completion that said that another version is current.
+    /// The last completion that reported that another version was current.
     last_not_current: Option<u64>,
 }
 
@@ -172,7 +173,8 @@ impl<'a> Sightings<'a> {
         all
     }
 
-    /// The first sighting, if it is after the write was sent. If not, the search finds that out.
+    /// Returns the first observation of `version` if it follows the write's invocation. Otherwise the search detects
+    /// the violation.
     fn first_after(&self, version: &str, invoked: u64) -> Option<u64> {
         if self.restored.contains(version) {
             return None;
@@ -180,13 +182,13 @@ impl<'a> Sightings<'a> {
         self.seen.get(version)?.iter().copied().min().filter(|seen| *seen > invoked)
     }
 
-    /// Returns whether a put that no read has seen can be left out.
+    /// Returns whether a put that was never observed can be omitted.
     fn could_miss(&self, version: &str, invoked: u64) -> bool {
         !self.named.contains(version) && self.last_not_current.is_none_or(|said| said < invoked)
     }
 }
 
-/// Numbers for versions.
+/// Interns version IDs as numbers.
 #[derive(Debug, Default)]
 struct Numbers(BTreeMap<String, u32>);
 

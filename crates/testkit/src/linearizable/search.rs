@@ -1,21 +1,21 @@
-//! The search for an order.
+//! The backtracking search for a linearization.
 //!
 //! # Correctness
-//! Shortcuts pass over orders without losing the last one:
-//! * An operation that only looks and fits now may as well come now: in any order that has it later it can be moved
-//!   here. So nothing else is tried in its place.
-//! * A version is not replaced while a read must still see it and no swap can make it current again.
-//! * An open operation that would change nothing might as well never come.
+//! These pruning rules skip orders but never discard the last valid one:
+//! * A read-only operation that fits the current state can be linearized now, because any order that has it later can
+//!   move it here. No alternative is tried.
+//! * A version is not overwritten while a pending read must observe it and no swap can make it current again.
+//! * An open operation that would change nothing can be treated as never taking effect.
 
 use std::collections::{BTreeMap, HashSet};
 
 use super::Verdict;
 use super::register::{Event, State};
 
-/// The place before the first link and after the last.
+/// The sentinel node of the circular list.
 const HEAD: usize = 0;
 
-/// One end of an event's interval, in a doubly linked list in the order of time.
+/// An event's invocation or completion, in a doubly linked list ordered by time.
 #[derive(Clone, Copy, Debug)]
 struct Link {
     event: usize,
@@ -24,37 +24,37 @@ struct Link {
     next: usize,
 }
 
-/// Number of events without a place that need a version, and of those that could make it current.
+/// The numbers of pending events that require a version and that could make it current.
 #[derive(Clone, Copy, Debug, Default)]
 struct Wanted {
     need: usize,
     make: usize,
 }
 
-/// A place in the order that was given away.
+/// An entry of the backtracking stack.
 #[derive(Debug)]
 struct Choice {
     event: usize,
     before: State,
-    /// The other events that may have the place, the best last.
+    /// The remaining candidates for this position, best last.
     others: Vec<usize>,
 }
 
 #[derive(Debug)]
 pub(super) struct Search {
     events: Vec<Event>,
-    /// Both ends of all events that must have a place and have none yet.
+    /// The invocations and completions of all events that must still be linearized.
     links: Vec<Link>,
-    /// The links of each event's ends; [`HEAD`] for an open one.
+    /// The links of each event's invocation and completion. [`HEAD`] for an open event.
     ends: Vec<(usize, usize)>,
-    /// Events that may come or not, in the order of invocation.
+    /// Events that may or may not take effect, in invocation order.
     open: Vec<usize>,
-    /// Events that have a place, a bit each.
+    /// A bit set of the linearized events.
     placed: Vec<u64>,
     choices: Vec<Choice>,
     state: State,
     wanted: BTreeMap<u32, Wanted>,
-    /// The points that the search has visited: the events that had a place, and the state that they led to.
+    /// The visited configurations: a set of linearized events and the resulting state.
     visited: HashSet<(Box<[u64]>, State)>,
 }
 
@@ -89,7 +89,7 @@ impl Search {
             return Verdict::Violated;
         }
         let mut candidates = self.candidates();
-        // Open events need no place: with all others placed there is an order.
+        // Open events are optional, so the order is complete once all others are linearized.
         for _ in 0..steps {
             if self.links[HEAD].next == HEAD {
                 return Verdict::Linearizable;
@@ -107,11 +107,12 @@ impl Search {
         Verdict::Undecided
     }
 
-    /// The events that may have the next place, the best last: one that only looks, or those that are due first.
+    /// Returns the events that may come next, best last: a single read-only event, or else the writes, where the
+    /// earliest completion is best.
     fn candidates(&self) -> Vec<usize> {
         let mut writes = Vec::new();
         let mut link = self.links[HEAD].next;
-        // An operation that was sent after the first completion comes after the event that completes there.
+        // An operation invoked after the earliest pending completion must follow the event that completes there.
         while link != HEAD && !self.links[link].is_completion {
             let event = self.links[link].event;
             if self.events[event].step.on(self.state).is_some() {
@@ -138,7 +139,8 @@ impl Search {
         self.events[event].completed.unwrap_or(u64::MAX)
     }
 
-    /// Returns whether the current version must be seen by others than `event` and could not be current again.
+    /// Returns whether an event other than `event` must still observe the current version, and nothing can make it
+    /// current again.
     fn is_still_wanted(&self, event: usize) -> bool {
         let Some(current) = self.state else { return false };
         let wanted = self.wanted.get(&current).copied().unwrap_or_default();
@@ -150,7 +152,7 @@ impl Search {
         self.placed[event / 64] & (1 << (event % 64)) != 0
     }
 
-    /// Gives the event the next place, unless that leads where the search has been.
+    /// Linearizes `event` next, unless that leads to a visited configuration.
     fn place(&mut self, event: usize, others: &mut Vec<usize>) -> bool {
         let Some(after) = self.events[event].step.on(self.state) else { return false };
         self.placed[event / 64] ^= 1 << (event % 64);
@@ -169,7 +171,7 @@ impl Search {
         true
     }
 
-    /// Undoes the last choice and answers what may come in its place.
+    /// Undoes the last choice and returns the remaining candidates for its position.
     fn take_back(&mut self, Choice { event, before, others }: Choice) -> Vec<usize> {
         self.state = before;
         self.placed[event / 64] ^= 1 << (event % 64);
@@ -198,7 +200,7 @@ impl Search {
         self.links[next].previous = previous;
     }
 
-    /// Puts a link back where it was; undoes the last [`Self::unlink`] that was not undone.
+    /// Reinserts a link. Calls must undo [`Self::unlink`] in reverse order.
     fn relink(&mut self, link: usize) {
         let Link { previous, next, .. } = self.links[link];
         self.links[previous].next = link;
@@ -206,7 +208,7 @@ impl Search {
     }
 }
 
-/// The list of both ends of events, in order, and where those of each event are.
+/// Builds the time-ordered list of invocations and completions, and returns it with each event's two link indexes.
 fn linked(moments: &[(u64, bool, usize)], events: usize) -> (Vec<Link>, Vec<(usize, usize)>) {
     let count = moments.len() + 1;
     let mut links = vec![Link { event: usize::MAX, is_completion: false, previous: count - 1, next: 1 % count }];

@@ -1,14 +1,14 @@
-//! Makes a violation short enough to read.
+//! Shrinks a violation until it is short enough to read.
 
 use super::{Verdict, decide};
 use crate::history::{Operation, Outcome, Request};
 
-/// The part of a history that is not linearizable that ends with the first completion which makes it so, without the
-/// operations that only look and are not needed.
+/// Returns the shortest non-linearizable prefix of a history, without the read-only operations that the violation does
+/// not need.
 ///
-/// Both steps are sound. The operations before a moment, with the ones under way unknown, are linearizable if the whole
-/// history is; so is a history without an operation that changes nothing. If the search is given up, the shown history
-/// stays longer.
+/// Both steps are sound. If a history is linearizable, so is every prefix with its in-flight operations marked unknown,
+/// and so is the history without any operation that changes nothing. If a search exceeds its budget, the result is
+/// merely longer.
 pub(super) fn shortest(operations: Vec<Operation>) -> Vec<Operation> {
     let mut rest = first_violated(&operations).unwrap_or(operations);
     for position in (0..rest.len()).rev() {
@@ -24,7 +24,7 @@ pub(super) fn shortest(operations: Vec<Operation>) -> Vec<Operation> {
     rest
 }
 
-/// The shortest prefix that is violated: by bisection, since every longer one is too.
+/// Finds the shortest violating prefix by binary search, since every longer prefix also violates.
 fn first_violated(operations: &[Operation]) -> Option<Vec<Operation>> {
     let mut ends: Vec<u64> = operations.iter().filter_map(|o| o.completed).map(|moment| moment.tick).collect();
     ends.sort_unstable();
@@ -32,7 +32,7 @@ fn first_violated(operations: &[Operation]) -> Option<Vec<Operation>> {
     Some(until(operations, *ends.get(first)?))
 }
 
-/// The operations that were known at a moment.
+/// Returns the history as known at tick `end`.
 fn until(operations: &[Operation], end: u64) -> Vec<Operation> {
     let known = operations.iter().filter(|operation| operation.invoked.tick < end).cloned();
     let known = known.map(|operation| match operation.completed {

@@ -175,8 +175,8 @@ fn of_many_secrets_the_shortest_violation_is_shown_without_what_has_no_part_in_i
     assert!(text.contains("0.2000 -    0.2010  client: get -> a"), "{text}");
 }
 
-/// A run of `clients` clients on one secret, with an order by the way it is made: each operation takes effect somewhere
-/// between its ends. Every 25th is left unknown, half of those have no effect.
+/// Generates a history of `clients` clients on one secret. It is linearizable by construction, because each operation
+/// takes effect within its interval. Every 25th outcome is unknown, and half of those operations have no effect.
 fn run(clients: usize, operations: usize) -> Vec<Operation> {
     let mut random = fastrand::Rng::with_seed(7);
     let mut current = 0;
@@ -229,7 +229,7 @@ fn a_long_history_of_many_clients_is_decided() {
     assert!(unknown > 20, "{unknown}");
     assert_eq!(decide(&history), Verdict::Linearizable);
 
-    // The last read, of what was current when the run was half over.
+    // Make the last read return the version that was current halfway through the run.
     let mut broken = history.clone();
     let seen = |operation: &Operation| matches!(operation.outcome, Outcome::Found(_));
     let old = history[..1_250].iter().rfind(|operation| seen(operation)).unwrap().outcome.clone();
@@ -243,7 +243,7 @@ fn a_search_that_is_too_long_is_given_up() {
     assert_eq!(Search::new(register::events(&history)).run(500), Verdict::Undecided);
 }
 
-/// Tries every order of every choice of unknown writes, with no thought for speed.
+/// A slow reference checker that tries every order of every subset of the unknown writes.
 fn brute_force(operations: &[Operation]) -> bool {
     fn follow(operations: &[Operation], placed: u32, state: Option<&str>) -> bool {
         let left = || (0..operations.len()).filter(|n| placed & (1 << n) == 0);
@@ -283,7 +283,7 @@ struct Drawn {
     kind: u8,
     versions: (usize, usize),
     interval: (u64, u64),
-    /// The instant of the effect, from the beginning of the interval to its end.
+    /// The offset within the interval at which the operation takes effect.
     effect: u64,
     twist: u8,
 }
@@ -295,9 +295,9 @@ fn drawn() -> impl Strategy<Value = Vec<Drawn>> {
     prop::collection::vec(one, 1..8)
 }
 
-/// Plays the operations on one copy, then twists some answers: about half of what comes out has an order.
+/// Applies the operations to a single copy, then corrupts some results. About half of the histories are linearizable.
 fn played(drawn: &[Drawn]) -> Vec<Operation> {
-    // Ticks are unique, and an effect lies between the ends of its operation.
+    // Ticks are unique, and each effect lies within its operation's interval.
     let unique = |tick: u64, position: usize, of: u64| tick * 64 + (position as u64) * 3 + of;
     let mut operations: Vec<(u64, u8, Operation)> = Vec::new();
     for (position, one) in drawn.iter().enumerate() {
@@ -317,7 +317,7 @@ fn played(drawn: &[Drawn]) -> Vec<Operation> {
     operations.sort_by_key(|(effect, ..)| *effect);
     let mut current: Option<String> = None;
     for (_, twist, operation) in &mut operations {
-        // Unknown, without an effect.
+        // Unknown outcome, not applied.
         if *twist == 0 {
             continue;
         }
@@ -344,7 +344,7 @@ fn played(drawn: &[Drawn]) -> Vec<Operation> {
             (_, None) => Outcome::Absent,
         };
         match twist {
-            // Unknown, with its effect.
+            // Unknown outcome, applied.
             1 | 2 => operation.outcome = Unknown,
             3 if operation.request == Request::Get => operation.outcome = Outcome::Found("v0".into()),
             4 if operation.request == Request::Get => operation.outcome = Outcome::Absent,
@@ -371,7 +371,7 @@ proptest! {
     }
 }
 
-/// The two kinds of histories are both drawn, or the property above would say little.
+/// The property above is meaningful only if the generator produces both kinds of history.
 #[test]
 fn both_verdicts_are_drawn() {
     use proptest::strategy::ValueTree;

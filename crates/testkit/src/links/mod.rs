@@ -1,13 +1,15 @@
-//! The links between the nodes of a cluster: cut, one way or both, delayed, refused, and healed.
+//! Network fault injection between the nodes of a cluster: one-way and two-way partitions, delays and rejected
+//! connections.
 //!
-//! Every node dials every other through a TCP proxy of its own on 127.0.0.1, which its configuration names under
-//! `[peer.dial]`. A link is a direction: what `from` sends to `to`, over connections that either has dialled. So a
-//! cut from a leader to a follower stops its appends on the leader's connections and its answers on the follower's,
-//! while all that the follower says still arrives. Client ports are not proxied: clients reach both sides of a cut.
+//! Each node dials each peer through a dedicated TCP proxy on 127.0.0.1, configured under `[peer.dial]`. A link is one
+//! direction: everything that `from` sends to `to`, whichever of them dialled the connection. Cutting the link from a
+//! leader to a follower therefore blocks its appends on the leader's connections and its responses on the follower's,
+//! while everything from the follower still arrives. Client ports are not proxied, so clients can reach both sides of a
+//! partition.
 //!
-//! A cut is that of a firewall that drops packets: connections stay open, nothing arrives, and what was sent
-//! meanwhile arrives after the healing, late, as TCP would retransmit it, even if its sender has closed the connection
-//! since. A connection that is dialled during a cut, in either direction, does not come about.
+//! A cut behaves like a firewall that drops packets. Connections stay open but nothing arrives. Data sent during the
+//! cut is delivered after healing, as TCP would retransmit it, even if the sender has since closed the connection. A
+//! connection dialled while either direction is cut is never established.
 
 mod proxy;
 
@@ -24,29 +26,25 @@ use crate::cluster::{Cluster, Node};
 use crate::process::argument_after;
 use proxy::{Flow, Passage, Proxy};
 
-/// The table that is added to a node's configuration, as its last one.
+/// The table that is appended to a node's configuration.
 const DIAL_TABLE: &str = "\n[peer.dial]\n";
 
-/// A direction: the sender and the receiver.
+/// The sender and the receiver.
 type Direction = (u64, u64);
 
-/// All links of a cluster, open at first. Dropping them ends every connection between nodes for good.
+/// All links of a cluster, initially open. Dropping this permanently closes every connection between the nodes.
 #[derive(Debug)]
 pub struct Links {
     flows: BTreeMap<Direction, watch::Sender<Flow>>,
-    /// The addresses at which the first node of a direction dials the second.
+    /// For each direction, the proxy address at which the first node dials the second.
     addresses: BTreeMap<Direction, SocketAddr>,
-    /// A runtime of its own, so that a test that keeps its threads busy does not slow the network down. `None` once
-    /// dropped.
+    /// A dedicated runtime, so that a busy test does not slow down the network. `None` once dropped.
     runtime: Option<Runtime>,
 }
 
 impl Links {
-    /// Puts links between the nodes of a running cluster: writes them into the configurations, restarts all nodes
-    /// and waits until they have settled. Nodes that are killed and restarted later keep them.
-    ///
-    /// # Errors
-    /// When a configuration cannot be changed or the cluster does not settle.
+    /// Inserts proxies between the nodes of a running cluster: rewrites the configurations, restarts all nodes and
+    /// waits for them to catch up. The proxies stay in use across later restarts.
     pub async fn install(cluster: &Cluster) -> Result<Self> {
         let nodes = cluster.nodes()?;
         let mut servers = BTreeMap::new();
@@ -64,10 +62,7 @@ impl Links {
         Ok(links)
     }
 
-    /// Links between servers that listen at these addresses.
-    ///
-    /// # Errors
-    /// When a socket cannot be bound.
+    /// Creates links between servers that listen on the given addresses.
     pub fn between(servers: &BTreeMap<u64, SocketAddr>) -> Result<Self> {
         let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("links").enable_all().build()?;
         let (mut flows, mut proxies) = (BTreeMap::new(), Vec::new());
@@ -91,34 +86,34 @@ impl Links {
         Ok(Self { flows, addresses, runtime: Some(runtime) })
     }
 
-    /// The address at which `from` dials `to`.
+    /// Returns the address at which `from` dials `to`.
     ///
     /// # Panics
-    /// When there is no such link, as everything here does.
+    /// Panics if there is no such link, as do all methods that take a link.
     pub fn address(&self, from: u64, to: u64) -> SocketAddr {
         let address = self.addresses.get(&(from, to));
         *address.unwrap_or_else(|| panic!("there is no link from {from} to {to}"))
     }
 
-    /// Lets nothing through that `from` sends to `to` from now on.
+    /// Blocks all traffic from `from` to `to`.
     pub fn cut(&self, from: u64, to: u64) {
         self.change(from, to, |flow| flow.passage = Passage::Held);
     }
 
-    /// Lets nothing through between two nodes.
+    /// Blocks traffic between two nodes in both directions.
     pub fn cut_both(&self, a: u64, b: u64) {
         self.cut(a, b);
         self.cut(b, a);
     }
 
-    /// Cuts a node off from all others, both ways.
+    /// Partitions a node from all others, in both directions.
     pub fn isolate(&self, node: u64) {
         for other in self.peers_of(node) {
             self.cut_both(node, other);
         }
     }
 
-    /// Cuts every pair of nodes that are in different groups, both ways. All other links stay as they are.
+    /// Blocks traffic between nodes in different groups, in both directions. Other links are unchanged.
     pub fn partition(&self, groups: &[&[u64]]) {
         let group_of = |node: u64| groups.iter().position(|group| group.contains(&node));
         for (from, to) in self.flows.keys() {
@@ -130,30 +125,29 @@ impl Links {
         }
     }
 
-    /// Lets everything that `from` sends to `to` arrive so much later. The order stays, and the throughput.
+    /// Delays all traffic from `from` to `to`, preserving order and throughput.
     pub fn delay(&self, from: u64, to: u64, delay: Duration) {
         self.change(from, to, |flow| flow.delay = delay);
     }
 
-    /// Breaks every connection between two nodes and closes new ones at once, as a firewall that rejects.
+    /// Closes all connections between two nodes, and new ones immediately, like a firewall that rejects packets.
     pub fn refuse(&self, a: u64, b: u64) {
         self.change(a, b, |flow| flow.passage = Passage::Refused);
         self.change(b, a, |flow| flow.passage = Passage::Refused);
     }
 
-    /// Opens a link again, without delay. What was sent during a cut arrives now.
+    /// Restores a link and removes its delay. Data sent during a cut is delivered now.
     pub fn heal(&self, from: u64, to: u64) {
         self.change(from, to, |flow| *flow = Flow::default());
     }
 
-    /// Opens all links again, without delay.
+    /// Restores all links and removes their delays.
     pub fn heal_all(&self) {
         for (from, to) in self.flows.keys() {
             self.heal(*from, *to);
         }
     }
 
-    /// All nodes but this one.
     fn peers_of(&self, node: u64) -> Vec<u64> {
         self.flows.keys().filter(|(from, _)| *from == node).map(|(_, to)| *to).collect()
     }
@@ -163,11 +157,11 @@ impl Links {
         flow.unwrap_or_else(|| panic!("there is no link from {from} to {to}")).send_modify(change);
     }
 
-    /// Writes into a node's configuration where it dials the others. It takes effect when the node is started again.
+    /// Writes the proxy addresses into a node's configuration. They take effect on its next restart.
     fn configure(&self, node: &Node) -> Result<()> {
         let file = argument_after(node.pid, "--config").with_context(|| format!("node {} names no file", node.id))?;
         let text = fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        // Links of an earlier run in the same directory.
+        // Remove the table left by an earlier run in the same directory.
         let own = text.split(DIAL_TABLE).next().unwrap_or_default();
         let dials = self.peers_of(node.id).into_iter().map(|to| format!("{to} = \"{}\"\n", self.address(node.id, to)));
         fs::write(&file, format!("{own}{DIAL_TABLE}{}", dials.collect::<String>()))?;
@@ -178,7 +172,7 @@ impl Links {
 impl Drop for Links {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            // Tests are dropped inside a runtime, where one may not wait for the end of another.
+            // Tests drop this inside a runtime, where blocking on another runtime's shutdown would panic.
             runtime.shutdown_background();
         }
     }

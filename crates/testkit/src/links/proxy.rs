@@ -1,4 +1,4 @@
-//! One proxy: the connections that one node dials to one other.
+//! A fault-injecting TCP proxy for the connections that one node dials to another.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,14 +10,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
 
-/// Connections of one proxy; further ones wait to be accepted.
+/// Maximum number of connections per proxy. Further connections wait to be accepted.
 const CONNECTIONS: usize = 256;
-/// Bytes that are read at once.
+/// Number of bytes read at a time.
 const CHUNK_BYTES: usize = 16 * 1024;
-/// Chunks under way in one direction of a connection: enough that a delay does not cost throughput.
+/// Maximum number of chunks in flight per direction, enough that a delay does not limit throughput.
 const CHUNKS: usize = 256;
 
-/// The treatment of the bytes of one direction.
+/// The faults applied to one direction.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Flow {
     pub(super) passage: Passage,
@@ -28,33 +28,32 @@ pub(super) struct Flow {
 pub(super) enum Passage {
     #[default]
     Open,
-    /// Bytes are kept back until it is open again.
+    /// Data is buffered until the link reopens.
     Held,
-    /// Connections break.
+    /// Connections are closed.
     Refused,
 }
 
-/// The connections that one node dials to one other.
 #[derive(Debug)]
 pub(super) struct Proxy {
     pub(super) listener: TcpListener,
     pub(super) server: SocketAddr,
-    /// From the one who dials.
+    /// From the dialler to the server.
     pub(super) there: watch::Receiver<Flow>,
-    /// To the one who dials.
+    /// From the server to the dialler.
     pub(super) back: watch::Receiver<Flow>,
 }
 
 impl Proxy {
-    /// Accepts until the runtime ends.
+    /// Accepts connections until the runtime shuts down.
     pub(super) async fn run(self) {
         let places = Arc::new(Semaphore::new(CONNECTIONS));
         while let Ok(place) = places.clone().acquire_owned().await {
-            // An error means that a connection was aborted before it was accepted, or that files have run out.
+            // Either the connection was aborted before it was accepted, or the process is out of file descriptors.
             let Ok((dialled, _)) = self.listener.accept().await else { continue };
             let (server, there, back) = (self.server, self.there.clone(), self.back.clone());
             tokio::spawn(async move {
-                // Either side may break a connection at any time.
+                // Either side may close the connection at any time.
                 let _broken = connection(dialled, server, there, back).await;
                 drop(place);
             });
@@ -62,7 +61,7 @@ impl Proxy {
     }
 }
 
-/// One connection, from its beginning to its end.
+/// Proxies one connection until it closes.
 async fn connection(
     dialled: TcpStream,
     server: SocketAddr,
@@ -91,8 +90,8 @@ async fn connection(
     }
 }
 
-/// A connection needs both directions to begin. Without them the dialling node waits, and is sent away once it may try
-/// again.
+/// Stalls a connection dialled during a cut, since a handshake needs both directions. Closes it after healing, so that
+/// the node dials again.
 async fn begun_in_vain(
     mut dialled: TcpStream,
     there: watch::Receiver<Flow>,
@@ -109,7 +108,7 @@ async fn begun_in_vain(
     }
 }
 
-/// One direction of a connection, until its reader is gone or its end was passed on.
+/// Forwards one direction of a connection until the receiver is gone or EOF has been forwarded.
 async fn pump(from: impl AsyncRead + Unpin, to: impl AsyncWrite + Unpin, flow: watch::Receiver<Flow>) {
     let (sender, receiver) = mpsc::channel(CHUNKS);
     let taken = async {
@@ -117,19 +116,19 @@ async fn pump(from: impl AsyncRead + Unpin, to: impl AsyncWrite + Unpin, flow: w
         std::future::pending().await
     };
     tokio::select! {
-        // A broken connection: the other direction finds out by itself.
+        // If the connection broke, the other direction notices on its own.
         _ = give(receiver, to, flow.clone()) => {}
         () = taken => {}
     }
 }
 
-/// A piece of what was sent, and when it is due.
+/// A chunk of data and its delivery time.
 type Chunk = (Instant, Vec<u8>);
 
-/// Reads what is sent, also during a cut, as far as there is room.
+/// Reads from the sender, even during a cut, while the queue has capacity.
 async fn take(mut from: impl AsyncRead + Unpin, chunks: mpsc::Sender<Chunk>, flow: &watch::Receiver<Flow>) {
     let mut buffer = vec![0; CHUNK_BYTES];
-    // An error is an end: the reader gets no more than was sent before.
+    // Treat an error as EOF: the receiver gets only what was sent before it.
     while let Ok(length @ 1..) = from.read(&mut buffer).await {
         let due = Instant::now() + flow.borrow().delay;
         if chunks.send((due, buffer[..length].to_vec())).await.is_err() {
@@ -138,7 +137,7 @@ async fn take(mut from: impl AsyncRead + Unpin, chunks: mpsc::Sender<Chunk>, flo
     }
 }
 
-/// Passes on what is due while the direction is open, and the end behind it.
+/// Delivers chunks when they are due and the link is open, followed by EOF.
 async fn give(
     mut chunks: mpsc::Receiver<Chunk>,
     mut to: impl AsyncWrite + Unpin,
@@ -153,10 +152,7 @@ async fn give(
     to.shutdown().await
 }
 
-/// Waits for what a direction does.
-///
-/// # Errors
-/// When the links are gone.
+/// Waits until the link is in the state `passage`. Fails if the links have been dropped.
 async fn until(mut flow: watch::Receiver<Flow>, passage: Passage) -> io::Result<()> {
     let reached = flow.wait_for(|flow| flow.passage == passage).await;
     reached.map(drop).map_err(|_| io::Error::from(io::ErrorKind::ConnectionAborted))

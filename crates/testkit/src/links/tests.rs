@@ -1,4 +1,4 @@
-//! The links alone, with servers that answer what they are sent.
+//! Tests of the links in isolation, using echo servers.
 
 use std::time::Instant;
 
@@ -9,10 +9,11 @@ use tokio::time::timeout;
 use super::*;
 use crate::PATIENCE;
 
-/// Time of silence after which a link counts as cut off. A shorter time makes a test pass by mistake, never fail.
+/// A link counts as cut after this much silence. A value that is too short can only cause a false pass, never a
+/// failure.
 const SILENCE: Duration = Duration::from_millis(150);
 
-/// Servers 1, 2 and 3, each of which sends back what it gets.
+/// Starts echo servers 1, 2 and 3 and returns the links between them.
 async fn echoes() -> Links {
     let mut servers = BTreeMap::new();
     for id in 1..=3 {
@@ -59,7 +60,7 @@ async fn a_cut_direction_holds_what_is_sent_and_heals_with_it() {
     let mut socket = dial(&links, 1, 2).await;
     assert!(answers(&mut socket).await);
 
-    // The messages of node 1, and at another time the answers of node 2.
+    // Block node 1's requests first, then node 2's responses.
     for (from, to) in [(1, 2), (2, 1)] {
         links.cut(from, to);
         socket.write_all(b"x").await.unwrap();
@@ -68,7 +69,7 @@ async fn a_cut_direction_holds_what_is_sent_and_heals_with_it() {
         assert!(comes_back(&mut socket).await);
         assert!(answers(&mut socket).await);
     }
-    // The pair's other connection, dialled by 2, has the same two directions.
+    // A connection dialled by node 2 uses the same two links.
     let mut other = dial(&links, 2, 1).await;
     assert!(answers(&mut other).await);
     links.cut(1, 2);
@@ -80,7 +81,7 @@ async fn a_cut_direction_holds_what_is_sent_and_heals_with_it() {
 
 #[tokio::test]
 async fn one_way_is_one_way() {
-    // A server that reports what it has heard and says something by itself.
+    // Use a server that the test reads from and writes to directly.
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let unused = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let servers = BTreeMap::from([(1, unused.local_addr().unwrap()), (2, listener.local_addr().unwrap())]);
@@ -93,7 +94,7 @@ async fn one_way_is_one_way() {
     server.write_all(b"x").await.unwrap();
     assert!(comes_back(&mut dialler).await, "2 still speaks to 1");
     assert!(is_silent(&mut server).await, "1 does not speak to 2");
-    // Nor does the end of the connection arrive, before it is healed.
+    // EOF does not arrive before healing either.
     drop(dialler);
     assert!(is_silent(&mut server).await);
     links.heal(1, 2);
@@ -111,7 +112,7 @@ async fn a_connection_that_is_dialled_during_a_cut_does_not_come_about() {
         begun.write_all(b"x").await.unwrap();
         assert!(is_silent(&mut begun).await);
         links.heal(from, to);
-        // The node is sent away to dial again, and nothing that it sent has arrived.
+        // The connection is closed so that the node dials again, and none of its data has arrived.
         assert!(!matches!(timeout(PATIENCE, begun.read(&mut [0])).await.unwrap(), Ok(1..)));
         assert!(works(&links, 1, 2).await);
     }

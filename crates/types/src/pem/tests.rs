@@ -1,6 +1,6 @@
 use super::*;
 
-/// A block whose DER header declares 72 bytes, which fill 96 digits.
+/// Returns a block whose DER header declares 72 bytes, which is 96 base64 digits.
 fn block(label: &str, filler: &str) -> String {
     format!("-----BEGIN {label}-----\nMEYC{}\n{}\n-----END {label}-----\n", filler.repeat(60), filler.repeat(32))
 }

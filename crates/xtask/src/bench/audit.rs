@@ -1,5 +1,5 @@
-//! `cargo xtask bench audit`: lookups in a long audit trail, and the room that a record takes. `audit-cost`: the usual
-//! load against a build that writes no records.
+//! Audit benchmarks. `cargo xtask bench audit` measures lookups in a long audit trail and the size of an audit record.
+//! `audit-cost` compares the standard load against a build that writes no audit records.
 
 use std::ffi::OsString;
 use std::fs;
@@ -10,19 +10,19 @@ use super::AGAINST;
 use crate::prove::unsafe_binary;
 use crate::step::{Step, target};
 
-/// The first of [`super::BenchArgs`] that selects this benchmark.
+/// The leading argument that selects this benchmark.
 pub(super) const NAME: &str = "audit";
 pub(super) const COST: &str = "audit-cost";
 const PROGRAM: &str = "audit_lookup";
 const WITHOUT_AUDIT: &str = "service/unsafe-without-audit";
 
-/// Builds a server without audit records, and adds it to the options of the load generator.
+/// Builds a server without auditing and appends it to the load generator's options as the baseline.
 pub(super) fn against(options: &[OsString]) -> Result<Vec<OsString>> {
     let without = unsafe_binary(WITHOUT_AUDIT, "release")?;
     Ok(options.iter().cloned().chain([AGAINST.into(), without.into()]).collect())
 }
 
-/// Builds the measuring program in release, and measures.
+/// Builds the benchmark in release mode and runs it.
 pub(super) fn run(options: &[OsString]) -> Result<()> {
     let target = target()?;
     Step::cargo("build").args(["build", "--release", "--locked", "--package", "bench", "--bin", PROGRAM]).run()?;

@@ -1,4 +1,4 @@
-//! `cargo xtask bench failover`: how long a cluster is without a leader when it loses it.
+//! `cargo xtask bench failover`: measures how long a cluster takes to replace a lost leader.
 
 use std::ffi::OsString;
 use std::fs;
@@ -7,10 +7,10 @@ use anyhow::Result;
 
 use crate::step::{Step, target};
 
-/// The first of [`super::BenchArgs`] that selects this benchmark.
+/// The leading argument that selects this benchmark.
 pub(super) const NAME: &str = "failover";
 
-/// Builds the servers and the measuring program in release, and measures.
+/// Builds the server and the benchmark in release mode and runs the benchmark.
 pub(super) fn run(options: &[OsString]) -> Result<()> {
     let target = target()?;
     let release = target.join("release");

@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: figures. They have bounds nowhere; a test never asserts a duration.
+//! `cargo xtask bench`: runs benchmarks. Results have no thresholds, and no test asserts a duration.
 
 mod audit;
 mod failover;
@@ -16,10 +16,10 @@ use clap::Args;
 use crate::provision;
 use crate::step::{Step, exists, target};
 
-/// Options of the load generator that are looked at here.
+/// Load generator options that this command also inspects.
 const WITHOUT_ETCD: &str = "--without-etcd";
 const ETCD: &str = "--etcd";
-/// Compares with another build instead.
+/// Compares against another build instead of etcd.
 const AGAINST: &str = "--against";
 const SESSIONS: &str = "sessions";
 const MONITORING: &str = "monitoring";
@@ -28,14 +28,23 @@ const HELP: [&str; 3] = ["--help", "-h", "help"];
 #[derive(Debug, Args)]
 #[command(disable_help_flag = true)]
 pub(crate) struct BenchArgs {
-    /// The options of the load generator: `cargo xtask bench --help` shows them, and `--quick` is for a first figure. A
-    /// name in the first place measures something else: `failover` the loss of leaders, `network` a bad network,
-    /// `budget` the effect of the most expensive requests on others and the memory that strangers can take, `growth`
-    /// the processor time of each operation with ten times the data, `stored` the memory and disk that policies and
-    /// deleted secrets take, `audit` lookups in a long audit trail, `audit-cost` the load against a build without that
-    /// trail, `watch` the cost of watches, `backup` that of backups, `scale` many secrets, `sessions` gets with a
-    /// session token, `monitoring` gets with metrics and alarms, `crypto` encryption and reads under a customer's key,
-    /// `policies` reads by a user with policies.
+    /// Benchmark name and options
+    ///
+    /// Without a name, runs the load generator. `cargo xtask bench --help` lists its options, and `--quick` gives a
+    /// first estimate. A leading name selects another benchmark.
+    ///
+    /// Faults: `failover` (leader loss) and `network` (a degraded network).
+    ///
+    /// Resource usage: `budget` (the effect of the most expensive requests on other clients, and the memory that
+    /// unauthenticated clients can consume), `growth` (CPU time per operation with ten times the data), `stored`
+    /// (memory and disk space used by policies and deleted secrets), `watch` (the cost of watches), `backup` (the cost
+    /// of backups) and `scale` (many secrets).
+    ///
+    /// Audit: `audit` (lookups in a long audit trail) and `audit-cost` (the standard load, against a build without the
+    /// audit trail).
+    ///
+    /// Reads: `sessions` (with a session token), `monitoring` (with metrics and alarms), `policies` (by a user with
+    /// policies) and `crypto` (with a customer managed key, plus raw encryption speed).
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     options: Vec<OsString>,
 }
@@ -47,7 +56,7 @@ impl BenchArgs {
     }
 }
 
-/// Measures what is asked for.
+/// Runs the selected benchmark.
 pub(crate) fn run(args: &BenchArgs) -> Result<()> {
     match args.options.split_first() {
         Some((first, options)) if first == audit::NAME => audit::run(options),
@@ -65,7 +74,7 @@ pub(crate) fn run(args: &BenchArgs) -> Result<()> {
     }
 }
 
-/// Builds Conclave and the load generator in release, provides etcd, and measures.
+/// Builds Conclave and the load generator in release mode, provisions etcd, and runs the benchmark.
 fn load(args: &BenchArgs) -> Result<()> {
     let target = target()?;
     let release = target.join("release");
@@ -73,18 +82,18 @@ fn load(args: &BenchArgs) -> Result<()> {
     let mut load = Step::new("bench", release.join("load")).args(&args.options);
     if !HELP.iter().any(|help| args.has(help)) {
         Step::cargo("build").args(["build", "--release", "--locked", "--package", "conclave"]).run()?;
-        // Behind what is given, which may begin with `scale`.
+        // Append after the user's options, which may start with a subcommand such as `scale`.
         if ![SESSIONS, MONITORING, WITHOUT_ETCD, ETCD, AGAINST].iter().any(|option| args.has(option)) {
             load = load.args([OsString::from(ETCD), etcd(&target)?.into()]);
         }
     }
-    // Beside what was built, for the system's folder of temporary files may be in memory.
+    // Use the target directory, because the system's temporary directory may be in memory.
     let files = target.join("bench");
     fs::create_dir_all(&files)?;
     load.env("CONCLAVE_BIN", release.join("conclave")).env("TMPDIR", files).run()
 }
 
-/// etcd's server: the one on the path, or Debian's, unpacked under `target/`.
+/// Returns the etcd on `PATH`, or else unpacks the Debian package under `target/`.
 fn etcd(target: &Path) -> Result<PathBuf> {
     let found = PathBuf::from("etcd");
     if exists(&found, "--version") {

@@ -1,4 +1,4 @@
-//! `cargo xtask bench network`: what a cluster does on a bad network.
+//! `cargo xtask bench network`: measures a cluster on a degraded network.
 
 use std::ffi::OsString;
 
@@ -7,10 +7,10 @@ use anyhow::Result;
 use crate::provision;
 use crate::step::{Step, target};
 
-/// The first of [`super::BenchArgs`] that selects this measurement.
+/// The leading argument that selects this benchmark.
 pub(super) const NAME: &str = "network";
 
-/// Provides the tools, builds the servers and the measuring program in release, and measures.
+/// Provisions the network tools, builds the server and the benchmark in release mode, and runs the benchmark.
 pub(super) fn run(options: &[OsString]) -> Result<()> {
     provision::network_tools()?;
     let release = target()?.join("release");

@@ -1,7 +1,10 @@
-//! `cargo xtask bench budget`, `growth`, `stored`, `watch` and `backup`: the work of a node. The first measures the
-//! effect of the most expensive requests on other clients, and the memory that strangers can make a node hold. The
-//! second compares the processor time of each operation with some data and with ten times as much. The third measures
-//! the room that stored data takes, and the last ones the cost of watches and of backups.
+//! `cargo xtask bench` subcommands that measure a node's resource usage.
+//!
+//! * `budget`: the effect of the most expensive requests on other clients, and the memory that unauthenticated clients
+//!   can consume.
+//! * `growth`: the CPU time of each operation before and after a tenfold increase in data.
+//! * `stored`: the space used by stored data.
+//! * `watch` and `backup`: the cost of watches and backups.
 
 use std::ffi::OsString;
 use std::fs;
@@ -10,16 +13,16 @@ use anyhow::Result;
 
 use crate::step::{Step, target};
 
-/// The first of [`super::BenchArgs`] that selects one of these measurements: the name of its program, too.
+/// The leading argument that selects a benchmark, which is also the name of its binary.
 pub(super) const BUDGET: &str = "budget";
 pub(super) const GROWTH: &str = "growth";
 pub(super) const STORED: &str = "stored";
 pub(super) const WATCH: &str = "watch";
 pub(super) const BACKUP: &str = "backup";
-/// Measures a debug build, which is there sooner and some ten times slower.
+/// Selects a debug build, which compiles faster but runs about ten times slower.
 const DEBUG: &str = "--debug";
 
-/// Builds the servers and the measuring program, and measures.
+/// Builds the server and the benchmark `name`, and runs the benchmark.
 pub(super) fn run(name: &str, options: &[OsString]) -> Result<()> {
     let target = target()?;
     let is_debug = options.iter().any(|option| option == DEBUG);

@@ -1,6 +1,6 @@
-//! `cargo xtask bench crypto` and `policies`. The first measures the key-committing encryption by itself, and then
-//! reads under a customer's key against reads under the default one. The second measures reads by a user with policies
-//! against reads by root, who has none.
+//! Read benchmarks. `cargo xtask bench crypto` measures key-committing encryption in isolation, then compares reads
+//! with a customer managed key to reads with the default key. `policies` compares reads by a user with policies to
+//! reads by root, which has none.
 
 use std::ffi::OsString;
 use std::fs;
@@ -10,13 +10,13 @@ use anyhow::Result;
 use super::HELP;
 use crate::step::{Step, target};
 
-/// The first of [`super::BenchArgs`] that selects one of these benchmarks.
+/// The leading argument that selects a benchmark.
 pub(super) const CRYPTO: &str = "crypto";
 pub(super) const POLICIES: &str = "policies";
 const EXAMPLE: &str = "committed_rate";
 const READS: &str = "reads";
 
-/// Builds the measuring programs and the server in release, and measures. The options are those of the reads.
+/// Builds the benchmarks and the server in release mode and runs the benchmarks. `options` go to the read benchmark.
 pub(super) fn run(mode: &str, options: &[OsString]) -> Result<()> {
     let build =
         |arguments: &[&str]| Step::cargo("build").args(["build", "--release", "--locked"]).args(arguments).run();

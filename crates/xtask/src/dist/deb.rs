@@ -1,7 +1,7 @@
-//! The package for Debian, made by the `dpkg-deb` that every Debian has.
+//! Builds the Debian package with `dpkg-deb`, which every Debian system has.
 //!
-//! Owners, modes, order and dates of its files do not depend on the machine. The scripts in `deploy/deb/` run when it
-//! is installed and removed.
+//! File owners, modes, order and timestamps do not depend on the build machine. The maintainer scripts in `deploy/deb/`
+//! run on installation and removal.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -12,7 +12,7 @@ use anyhow::{Context, Result, ensure};
 use super::documentation;
 use crate::step::{Step, root};
 
-/// Files of the repository, and their places in the package.
+/// Repository files and their paths in the package.
 const FILES: [(&str, &str); 5] = [
     ("deploy/deb/copyright", "usr/share/doc/conclave/copyright"),
     ("deploy/conclave.service", "usr/lib/systemd/system/conclave.service"),
@@ -20,9 +20,9 @@ const FILES: [(&str, &str); 5] = [
     ("deploy/deb/postinst", "DEBIAN/postinst"),
     ("deploy/deb/postrm", "DEBIAN/postrm"),
 ];
-/// Files that stay as an administrator has changed them.
+/// Files whose local modifications survive an upgrade.
 const CONFFILES: &str = "/etc/conclave/conclave.toml\n";
-/// Shells, and the files that they read completions from.
+/// Shells and the paths of their completion scripts.
 const COMPLETIONS: [(&str, &str); 3] = [
     ("bash", "usr/share/bash-completion/completions/conclave"),
     ("fish", "usr/share/fish/vendor_completions.d/conclave.fish"),
@@ -35,7 +35,7 @@ const MAINTAINER: &str = "Conclave <conclave@example.invalid>";
 /// Directories that only the node's user may enter.
 const PRIVATE: [&str; 2] = ["etc/conclave", DATA];
 
-/// Packs a program into `out`. `date` is that of the sources, in seconds since the epoch.
+/// Packages `program` into `out`. `date` is the source timestamp, in seconds since the Unix epoch.
 pub(super) fn build(program: &Path, date: &str, out: &Path) -> Result<()> {
     let tree = out.join("tree");
     fill(&tree, program)?;
@@ -83,7 +83,7 @@ fn changelog(tree: &Path, date: &str) -> Result<()> {
     Step::new("changelog", "gzip").args(["--best", "--no-name"]).args([&path]).run()
 }
 
-/// The path of a file in the tree. Its folder is made.
+/// Returns the path of `file` in the staging tree, creating its parent directory.
 fn place(tree: &Path, file: &str) -> Result<PathBuf> {
     let path = tree.join(file);
     fs::create_dir_all(path.parent().unwrap_or(tree))?;
@@ -113,11 +113,11 @@ Description: replicated secrets store with the API of AWS Secrets Manager
     ))
 }
 
-/// The version of the package. The date of the sources makes a later build an upgrade.
+/// Returns the package version. It includes the source date, so that a later build is an upgrade.
 fn version(date: &str) -> Result<String> {
     let at = format!("--date=@{date}");
     let day = output(Step::new("version", "date").args(["--utc", &at, "+%Y%m%d.%H%M%S"]))?;
-    // Debian sorts a tilde before the end, so a release candidate comes before its release.
+    // In Debian versions, a tilde sorts before anything else, so a release candidate precedes its release.
     Ok(format!("{}+{day}", env!("CARGO_PKG_VERSION").replace('-', "~")))
 }
 
@@ -127,7 +127,7 @@ fn output(step: Step) -> Result<String> {
     Ok(printed.trim().to_owned())
 }
 
-/// The newest version of glibc that symbols of a program need, as `objdump` lists them.
+/// Returns the newest glibc version that a binary requires, from `objdump` output.
 fn newest_glibc(headers: &str) -> Result<&str> {
     let mut newest = None;
     for version in headers.split_whitespace().filter_map(|word| word.strip_prefix("GLIBC_")) {

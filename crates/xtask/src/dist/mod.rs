@@ -1,6 +1,6 @@
-//! `cargo xtask dist`: the program for other machines, and its package for Debian.
+//! `cargo xtask dist`: builds the release binary and its Debian package.
 //!
-//! Equal sources make equal files if the same tools build them in the same folder.
+//! The output is reproducible, given the same sources, tools and build directory.
 
 mod deb;
 mod documentation;
@@ -14,15 +14,15 @@ use clap::Args;
 
 use crate::step::{Step, say, target};
 
-/// The date of the sources in seconds since the epoch. Other tools read this variable too.
+/// The standard variable for the source timestamp, in seconds since the Unix epoch. Other tools read it too.
 const DATE: &str = "SOURCE_DATE_EPOCH";
 
 #[derive(Debug, Args)]
 pub(crate) struct DistArgs {
-    /// Packs this program. Left out, a release build.
+    /// Binary to package (default: a new release build)
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
-    /// A new folder for the files. Left out, `target/dist`, which is made anew.
+    /// Output directory, which must not exist (default: `target/dist`, which is recreated)
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
@@ -75,7 +75,7 @@ fn new_folder(chosen: Option<&Path>) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// Separates a program from its symbols. Backtraces find them beside the program.
+/// Splits the debug symbols from a binary. Backtraces find them in a file next to it.
 fn strip(binary: &Path, out: &Path) -> Result<PathBuf> {
     let (program, symbols) = (out.join("conclave"), out.join("conclave.debug"));
     Step::new("symbols", "objcopy").args(["--only-keep-debug"]).args([binary, symbols.as_path()]).run()?;

@@ -1,4 +1,4 @@
-//! AWS's own description of the API, as botocore ships it.
+//! Loads and navigates the AWS API model that ships with botocore.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -9,14 +9,13 @@ import json, sys, botocore.loaders
 print(json.dumps(botocore.loaders.Loader().load_service_model(sys.argv[1], 'service-2')))
 ";
 
-/// The model.
 #[derive(Clone)]
 pub(super) struct Model(Value);
 
-/// A member of a structure, or the entries of a list of scalars.
+/// A field of a structure, or the elements of a list of scalars.
 pub(super) struct Place<'a> {
     pub(super) steps: Vec<Step<'a>>,
-    /// The structure that has the member.
+    /// The enclosing structures, outermost first.
     pub(super) within: Vec<&'a Value>,
     pub(super) shape: &'a Value,
     pub(super) required: bool,
@@ -29,7 +28,7 @@ pub(super) enum Step<'a> {
 }
 
 impl Place<'_> {
-    /// `Filters.Key`: the names on the way.
+    /// Returns the dotted field name, such as `Filters.Key`.
     pub(super) fn name(&self) -> String {
         let names = self.steps.iter().filter_map(|step| match step {
             Step::Member(name) => Some(*name),
@@ -38,7 +37,7 @@ impl Place<'_> {
         names.collect::<Vec<_>>().join(".")
     }
 
-    /// `filters.1.member.key`: as AWS's errors have it. Of the entries of a list they name the list.
+    /// Returns the path as AWS errors spell it, such as `filters.1.member.key`. For list elements, it names the list.
     pub(super) fn path(&self) -> String {
         let mut path = String::new();
         for (number, step) in self.steps.iter().enumerate() {
@@ -61,14 +60,13 @@ impl Place<'_> {
 }
 
 impl Model {
-    /// Reads the model of `service`.
     pub(super) fn read(cluster: &Cluster, service: &str) -> Result<Self> {
         let model = cluster.python(&["-c", PROGRAM, service])?.run()?.json()?;
         anyhow::ensure!(model["operations"].is_object() && model["shapes"].is_object(), "not a model");
         Ok(Self(model))
     }
 
-    /// The same model with the change of `edit`.
+    /// Returns a copy of the model, modified by `edit`.
     pub(super) fn with(&self, edit: impl FnOnce(&mut Value)) -> Self {
         let mut changed = self.clone();
         edit(&mut changed.0);
@@ -82,12 +80,12 @@ impl Model {
         names
     }
 
-    /// The structure of a request.
+    /// Returns the input shape of an operation.
     pub(super) fn request(&self, operation: &str) -> &Value {
         self.shape(&self.0["operations"][operation]["input"])
     }
 
-    /// The structure of an answer; null for an operation that answers nothing.
+    /// Returns the output shape of an operation, or null if it has none.
     pub(super) fn answer(&self, operation: &str) -> &Value {
         self.shape(&self.0["operations"][operation]["output"])
     }
@@ -99,12 +97,12 @@ impl Model {
         errors
     }
 
-    /// Returns whether any operation has this error.
+    /// Returns whether any operation declares this error.
     pub(super) fn is_modelled(&self, error: &str) -> bool {
         self.operations().iter().any(|operation| self.errors(operation).contains(&error))
     }
 
-    /// The shape that `{"shape": NAME}` refers to.
+    /// Resolves a `{"shape": NAME}` reference.
     pub(super) fn shape(&self, reference: &Value) -> &Value {
         match reference["shape"].as_str() {
             Some(name) => &self.0["shapes"][name],
@@ -112,7 +110,7 @@ impl Model {
         }
     }
 
-    /// Every place of a structure, those within lists and structures too.
+    /// Returns every field of a structure, including those nested in lists and structures.
     pub(super) fn places<'a>(&'a self, structure: &'a Value) -> Vec<Place<'a>> {
         let mut places = Vec::new();
         self.collect(structure, &[], &[], &mut places);
@@ -150,19 +148,18 @@ impl Model {
         }
     }
 
-    /// The members of a request that SDKs fill in by themselves.
+    /// Returns the idempotency token fields, which SDKs fill in automatically.
     pub(super) fn tokens<'a>(&self, structure: &'a Value) -> Vec<&'a str> {
         members(structure).filter(|(_, member)| member["idempotencyToken"] == true).map(|(name, _)| name).collect()
     }
 
-    /// The member of a structure with this name.
     pub(super) fn member<'a>(&'a self, structure: &'a Value, name: &str) -> Result<&'a Value> {
         let reference = structure["members"].get(name).with_context(|| format!("the model has no member {name}"))?;
         Ok(self.shape(reference))
     }
 }
 
-/// The members of a structure and the references to their shapes.
+/// Returns the fields of a structure with their shape references.
 pub(super) fn members(structure: &Value) -> impl Iterator<Item = (&str, &Value)> {
     structure["members"].as_object().into_iter().flatten().map(|(name, reference)| (name.as_str(), reference))
 }

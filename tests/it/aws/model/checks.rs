@@ -1,5 +1,5 @@
-//! The checks of a served cluster against the model, operation by operation. Findings are texts for the person who has
-//! to act.
+//! Checks a running cluster against the model, operation by operation. Findings are messages for the developer who has
+//! to fix them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,22 +12,21 @@ use super::botocore::{Model, Place, members};
 use super::tables::{How, Tables, reason};
 use super::values::{self, Case, Fails};
 
-/// Characters of a value that an error repeats at least.
+/// The minimum number of characters of a value that an error must echo.
 const ECHOED_CHARS: usize = 60;
 
-/// One operation, as far as it was seen at work.
+/// The observed behavior of one operation.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     pub(super) served: bool,
-    /// Members of requests that the server reads.
+    /// Request fields that the server reads.
     pub(super) read: BTreeSet<String>,
-    /// Members of requests that were in a call that succeeded.
+    /// Request fields that appeared in a successful call.
     pub(super) used: BTreeSet<String>,
-    /// Members of answers.
+    /// Fields that appeared in a response.
     pub(super) shown: BTreeSet<String>,
 }
 
-/// An answer.
 pub(super) enum Answered {
     Success(Value),
     Refused { code: String, message: String },
@@ -40,9 +39,9 @@ pub(super) struct Checks<'a> {
     connection: SignedConnection,
     pub(super) seen: BTreeMap<String, Seen>,
     pub(super) findings: Vec<String>,
-    /// The replacements of texts in the requests of the table of errors.
+    /// Placeholder substitutions for the requests in the error table.
     pub(super) names: Vec<(&'static str, String)>,
-    /// Calls made.
+    /// The number of calls made.
     pub(super) calls: usize,
 }
 
@@ -53,12 +52,12 @@ impl<'a> Checks<'a> {
         Self { model, tables, client: client.clone(), connection, seen, findings, names, calls: 0 }
     }
 
-    /// The calls that follow are of that region.
+    /// Sets the region for subsequent calls.
     pub(super) fn go(&mut self, region: &str) {
         self.client = self.client.in_region(region);
     }
 
-    /// Everything that the model alone can tell of a request.
+    /// Runs all request checks that can be derived from the model alone.
     pub(super) async fn requests(&mut self, operation: &str) {
         let seen = Seen { served: self.is_served(operation).await, ..Seen::default() };
         let served = seen.served;
@@ -83,7 +82,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Every modelled error: provoked here, by a test that is named, or not and why not.
+    /// Checks that every modeled error is triggered here, covered by a named test, or listed with a reason.
     pub(super) async fn errors(&mut self, operation: &str) {
         for error in self.model.errors(operation) {
             match self.tables.how(operation, error) {
@@ -112,7 +111,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Calls an operation that must succeed, if it is served.
+    /// Calls an operation and expects success, unless it is unsupported.
     pub(super) async fn done(&mut self, operation: &str, body: Value) -> Value {
         if !self.seen.get(operation).is_some_and(|seen| seen.served) {
             return Value::Null;
@@ -144,7 +143,7 @@ impl<'a> Checks<'a> {
         answer
     }
 
-    /// Finds members that were neither exercised nor listed, and members that are listed for no reason.
+    /// Reports fields that are neither exercised nor listed, and fields that are listed unnecessarily.
     pub(super) fn members(&mut self, operation: &str) {
         let Some(seen) = self.seen.get(operation).filter(|seen| seen.served) else { return };
         let mut found = Vec::new();
@@ -183,7 +182,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Returns whether the server reads a member: then it refuses a value of another type.
+    /// Returns whether the server reads a field, by checking that it rejects a value of the wrong type.
     async fn is_read(&mut self, operation: &str, place: &Place<'_>) -> bool {
         let mut request = self.request(operation);
         values::put(self.model, &mut request, place, values::of_another_type(place.shape));
@@ -201,7 +200,7 @@ impl<'a> Checks<'a> {
         read
     }
 
-    /// A value at each side of every bound.
+    /// Tries a value on each side of every bound.
     async fn bounds(&mut self, operation: &str, place: &Place<'_>) {
         let at = format!("{operation}.{}", place.name());
         let path = place.path();
@@ -243,7 +242,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Expects so many failed constraints, with these texts.
+    /// Expects a validation error with `count` failed constraints that contains `texts`.
     async fn refused(&mut self, operation: &str, at: &str, bound: &str, body: &Value, texts: &[String], count: usize) {
         let message = match self.call(operation, body).await {
             Answered::Refused { code, message } if code == "ValidationException" => message,
@@ -261,7 +260,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// Expects all words of an enumeration in the error, in any order.
+    /// Expects the error to list all values of an enum, in any order.
     async fn words(&mut self, operation: &str, at: &str, body: &Value, words: &[String]) {
         let Answered::Refused { message, .. } = self.call(operation, body).await else { return };
         let told = message.rsplit_once('[').map(|(_, rest)| rest.trim_end_matches(']')).unwrap_or_default();
@@ -271,7 +270,7 @@ impl<'a> Checks<'a> {
         }
     }
 
-    /// A legal request with nothing but what it needs.
+    /// Builds a minimal valid request.
     fn request(&self, operation: &str) -> Map<String, Value> {
         let shape = self.model.request(operation);
         let required = shape["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -284,7 +283,7 @@ impl<'a> Checks<'a> {
         required.chain(needed).map(typical).chain(self.model.tokens(shape).into_iter().map(token)).collect()
     }
 
-    /// Sends a request, and holds every refusal against the model too.
+    /// Sends a request, and validates any error response against the model too.
     async fn call(&mut self, operation: &str, body: &Value) -> Answered {
         self.calls += 1;
         let request = self.client.request(operation, &body.to_string());
@@ -318,7 +317,7 @@ impl<'a> Checks<'a> {
     }
 }
 
-/// The texts of the error for a value outside, and how many constraints it tells of.
+/// Returns the expected error fragments for an invalid value, and the number of failed constraints.
 fn expected(place: &Place<'_>, path: &str, case: &Case) -> (Vec<String>, usize) {
     if place.is_entries() && place.shape["enum"].is_array() {
         return (vec![format!("at '{path}"), "Member must satisfy enum value set: [".to_owned()], 1);
@@ -326,7 +325,7 @@ fn expected(place: &Place<'_>, path: &str, case: &Case) -> (Vec<String>, usize) 
     if place.is_entries() {
         return (vec![format!("at '{path}' failed to satisfy constraint: {}", values::of_entries(place.shape))], 1);
     }
-    // AWS repeats bytes as its own language shows them.
+    // Expect no echo of a blob, which AWS would print in a format specific to its implementation language.
     let sensitive = place.shape["sensitive"] == true || place.shape["type"] == "blob";
     let shown = match &case.value {
         Value::String(_) | Value::Array(_) | Value::Object(_) if sensitive => "Value at '".to_owned(),
@@ -341,7 +340,7 @@ fn expected(place: &Place<'_>, path: &str, case: &Case) -> (Vec<String>, usize) 
     (must.chain([shown]).collect(), case.fails.len())
 }
 
-/// The names of all members that an object has, those within too.
+/// Collects the names of all fields in an object, including nested ones.
 fn names(value: &Value, before: &str, found: &mut BTreeSet<String>) {
     match value {
         Value::Object(object) => {
@@ -356,12 +355,12 @@ fn names(value: &Value, before: &str, found: &mut BTreeSet<String>) {
     }
 }
 
-/// The names of all members of an operation's answer.
+/// Returns the names of all fields in an operation's response.
 pub(super) fn answer_names(model: &Model, operation: &str) -> BTreeSet<String> {
     model.places(model.answer(operation)).iter().map(Place::name).collect()
 }
 
-/// Holds an answer against its shape: types, members, bounds, and no nulls.
+/// Validates a response against its shape: types, fields, bounds and the absence of nulls.
 fn is_of_shape(model: &Model, shape: &Value, value: &Value, at: &str, wrong: &mut Vec<String>) {
     let fits = match shape["type"].as_str().unwrap_or_default() {
         "structure" => value.as_object().is_some_and(|object| {

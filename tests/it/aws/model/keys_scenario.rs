@@ -1,4 +1,4 @@
-//! A life of a few keys in which every served operation succeeds, with every member that the server reads.
+//! A key lifecycle scenario in which every supported operation succeeds, using every field that the server reads.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,8 +8,9 @@ use super::checks::Checks;
 
 const ALGORITHM: &str = "SYMMETRIC_DEFAULT";
 
-/// Plays it. Afterwards the requests of the table of errors may name four keys: `@kept`, `@disabled` and `@pending`
-/// by their states, `@arn` the ARN of the first; and `@root`, who may do everything.
+/// Runs the scenario. Afterwards, requests in the error table can use these placeholders: `@kept`, `@disabled` and
+/// `@pending` for keys in those states, `@arn` for the ARN of the first, and `@root` for a principal with all
+/// permissions.
 pub(super) async fn play(checks: &mut Checks<'_>) {
     let kept = create(checks).await;
     let (kept, arn) = (text(&kept, "KeyId"), text(&kept, "Arn"));
@@ -131,7 +132,7 @@ async fn tags(checks: &mut Checks<'_>, key: &str) {
     checks.done("UpdateKeyDescription", json!({"KeyId": key, "Description": "another"})).await;
 }
 
-/// A disabled key, and one that is pending deletion.
+/// Returns a disabled key and a key that is pending deletion.
 async fn states(checks: &mut Checks<'_>) -> (String, String) {
     let disabled = text(&checks.done("CreateKey", json!({})).await["KeyMetadata"], "KeyId");
     checks.done("DisableKey", json!({ "KeyId": disabled })).await;
@@ -150,7 +151,7 @@ async fn listings(checks: &mut Checks<'_>) {
     pages(checks, "ListKeys", json!({"Limit": 1, "ResourceOwners": ["SELF"]})).await;
 }
 
-/// The first two pages.
+/// Fetches the first two pages.
 async fn pages(checks: &mut Checks<'_>, operation: &str, mut body: Value) {
     let first = checks.done(operation, body.clone()).await;
     body["Marker"] = first["NextMarker"].clone();

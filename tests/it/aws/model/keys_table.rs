@@ -1,9 +1,8 @@
-//! Differences between KMS here and its model, each with its reason, as in [`super::table`].
+//! Known differences between Conclave's KMS and the AWS model, each with a reason.
 
 use super::tables::How::{self, Here, Not, Test};
 use super::tables::Tables;
 
-/// The tables for KMS.
 pub(super) const KMS: Tables = Tables {
     service: "kms",
     sheet: "conformance sheet of keys",

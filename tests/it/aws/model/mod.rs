@@ -1,5 +1,5 @@
-//! AWS's own model of the API drives a real cluster: every operation, member, bound and error that botocore knows is
-//! served, or is on a list that says why not. A newer botocore that knows more fails here, with what is new.
+//! Checks a real cluster against the AWS API model in botocore. Every operation, field, constraint and error must be
+//! supported, or be listed with a reason. If a newer botocore adds something, the test fails and names it.
 
 mod botocore;
 mod checks;
@@ -23,7 +23,7 @@ use self::checks::{Checks, answer_names};
 pub(crate) use self::table::{OPERATIONS, is_served};
 use self::tables::{How, Tables, reason};
 
-/// All operations of KMS's model.
+/// Returns all operations in the KMS model.
 pub(crate) const fn key_operations() -> &'static [&'static str] {
     keys_table::KMS.operations
 }
@@ -61,7 +61,7 @@ async fn the_api_of_keys_is_the_one_of_awss_model() {
     finish(&model, TABLES, checks).await;
 }
 
-/// Provokes the errors, and compares what was seen with the tables and the sheet.
+/// Triggers the modeled errors, and compares the observations with the tables and the conformance sheet.
 async fn finish(model: &Model, tables: &'static Tables, mut checks: Checks<'_>) {
     for operation in model.operations() {
         if checks.seen[operation].served {
@@ -109,7 +109,7 @@ async fn a_newer_model_fails_with_what_is_new(model: &Model, client: &SignedClie
     }
 }
 
-/// Lines of the tables that say something of nothing.
+/// Returns the table entries that no longer match anything in the model.
 fn stale_lines(model: &Model, tables: &Tables) -> Vec<String> {
     let mut stale = Vec::new();
     let operations = model.operations();
@@ -155,7 +155,7 @@ fn stale_lines(model: &Model, tables: &Tables) -> Vec<String> {
     stale
 }
 
-/// Tests that the table of errors names and that are in no source.
+/// Returns the tests that the error table names but that no source file defines.
 fn missing_tests(tables: &Tables) -> Vec<String> {
     let mut sources = String::new();
     for folder in ["crates", "tests"] {

@@ -1,21 +1,22 @@
-//! A life of a few secrets in which every served operation succeeds, with every member that the server reads.
+//! A secret lifecycle scenario in which every supported operation succeeds, using every field that the server reads.
 
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::checks::Checks;
 
-/// The version that `model/kept` has from the start.
+/// The initial version of `model/kept`.
 const FIRST: &str = "00000000-0000-0000-0000-000000000001";
 const SECOND: &str = "00000000-0000-0000-0000-000000000002";
 const HOME: &str = "us-east-1";
 const KEPT: &str = "model/kept";
 const SCHEDULED: &str = "model/scheduled";
 const BINARY: &str = "model/binary";
-/// The key that every account has.
+/// The default key, which every account has.
 const DEFAULT_KEY: &str = "alias/aws/secretsmanager";
 
-/// Plays it. Afterwards `model/kept` is there, `model/scheduled` is scheduled for deletion, `model/missing` was never.
+/// Runs the scenario. Afterwards, `model/kept` exists, `model/scheduled` is scheduled for deletion, and `model/missing`
+/// has never existed.
 pub(super) async fn play(checks: &mut Checks<'_>) {
     create(checks).await;
     versions(checks).await;
@@ -86,7 +87,7 @@ async fn tags_and_passwords(checks: &mut Checks<'_>) {
 }
 
 async fn policies(checks: &mut Checks<'_>) {
-    // To everybody, so that its validation finds something.
+    // Use a public policy, so that validation has something to report.
     let statement = json!({"Effect": "Allow", "Principal": "*", "Action": "secretsmanager:*", "Resource": "*"});
     let policy = json!({"Version": "2012-10-17", "Statement": [statement]}).to_string();
     let named = json!({"SecretId": KEPT, "PolicyName": "default"});
@@ -111,7 +112,7 @@ async fn replication(checks: &mut Checks<'_>) {
         "SecretId": name, "AddReplicaRegions": replicas("us-west-1"), "ForceOverwriteReplicaSecret": true,
     });
     checks.done("ReplicateSecretToRegions", more).await;
-    // A read of each replica leaves its date, which all answers about the secret's regions show then.
+    // Reading each replica sets its last-accessed date, which then appears in every replication status.
     for region in ["us-east-2", "us-west-1"] {
         checks.go(region);
         checks.done("GetSecretValue", json!({"SecretId": name})).await;
@@ -122,7 +123,7 @@ async fn replication(checks: &mut Checks<'_>) {
     checks
         .done("ReplicateSecretToRegions", json!({"SecretId": name, "AddReplicaRegions": replicas("us-west-2")}))
         .await;
-    // The same request again shows what has become of the secret's regions.
+    // Repeating the request returns the current replication status.
     checks.done("CreateSecret", created).await;
     checks.done("RemoveRegionsFromReplication", json!({"SecretId": name, "RemoveReplicaRegions": ["us-west-2"]})).await;
     checks.go("us-west-1");
@@ -141,7 +142,7 @@ async fn deletion(checks: &mut Checks<'_>) {
     checks.done("DeleteSecret", json!({"SecretId": BINARY, "ForceDeleteWithoutRecovery": true})).await;
 }
 
-/// The first two pages.
+/// Fetches the first two pages.
 async fn pages(checks: &mut Checks<'_>, operation: &str, mut body: Value) {
     let first = checks.done(operation, body.clone()).await;
     body["NextToken"] = first["NextToken"].clone();

@@ -1,4 +1,4 @@
-//! The conformance sheets of `proto/conformance.md`.
+//! Renders the conformance sheets and compares them with the documentation.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,10 +10,10 @@ use super::botocore::{Model, Place};
 use super::checks::{Seen, answer_names};
 use super::tables::{How, Tables, reason};
 
-/// Writes the section instead of comparing it.
+/// Set this variable to rewrite the section instead of comparing it.
 pub(super) const REWRITE_VARIABLE: &str = "CONCLAVE_REWRITE_CONFORMANCE";
 
-/// The sheet: a row for an operation, and the numbered reasons for all that is not exercised.
+/// Renders a sheet: one row per operation, and numbered reasons for everything that is not exercised.
 pub(super) fn render(model: &Model, tables: &Tables, seen: &BTreeMap<String, Seen>) -> String {
     let mut reasons = Reasons::default();
     let mut rows = String::new();
@@ -54,12 +54,12 @@ pub(super) fn render(model: &Model, tables: &Tables, seen: &BTreeMap<String, See
     sheet
 }
 
-/// Reasons in the order in which they are first needed.
+/// Reasons in order of first use.
 #[derive(Default)]
 struct Reasons(Vec<&'static str>);
 
 impl Reasons {
-    /// A cell: the exercised entries, then the others with the numbers of their reasons.
+    /// Renders a cell: the exercised entries, then the others with their reason numbers.
     fn cell(&mut self, entries: impl IntoIterator<Item = (String, Option<&'static str>)>) -> String {
         let (mut exercised, mut not) = (Vec::new(), Vec::new());
         for (name, reason) in entries {
@@ -81,7 +81,7 @@ impl Reasons {
     }
 }
 
-/// The members of the top, and those within that are not exercised although the one above is.
+/// Returns the top-level fields, plus any unexercised nested field whose parent is exercised.
 fn top(
     names: impl IntoIterator<Item = String>,
     reason: impl Fn(&str) -> Option<&'static str>,
@@ -99,7 +99,7 @@ fn top(
     shown
 }
 
-/// Compares the section of the file with the sheet, or writes it when asked to. Answers what is wrong.
+/// Compares the documented section with `sheet`, or rewrites it on request. Returns a description of any mismatch.
 pub(super) fn compare(tables: &Tables, sheet: &str) -> Option<String> {
     let begin = format!("<!-- {}: begin -->\n", tables.sheet);
     let end = format!("<!-- {}: end -->\n", tables.sheet);

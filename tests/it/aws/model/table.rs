@@ -1,10 +1,9 @@
-//! Differences between Secrets Manager here and its model, each with its reason. The tests fail on an entry that is not
-//! true any more, so these lists only shrink.
+//! Known differences between Conclave's Secrets Manager and the AWS model, each with a reason. The tests fail on stale
+//! entries, so these lists only shrink.
 
 use super::tables::How::{self, Here, Not, Test};
 use super::tables::Tables;
 
-/// The tables for Secrets Manager.
 pub(super) const SECRETS_MANAGER: Tables = Tables {
     service: "secretsmanager",
     sheet: "conformance sheet",
@@ -21,7 +20,6 @@ pub(super) const SECRETS_MANAGER: Tables = Tables {
     errors: ERRORS,
 };
 
-/// All operations of the model.
 pub(crate) const OPERATIONS: &[&str] = &[
     "AssociateCrossAccountReplica",
     "BatchGetSecretValue",
@@ -51,7 +49,7 @@ pub(crate) const OPERATIONS: &[&str] = &[
     "ValidateResourcePolicy",
 ];
 
-/// Operations of the model that are not served.
+/// Unsupported operations.
 const NOT_SERVED: &[(&str, &str)] = &[];
 
 const EXTERNAL: &str = "of secrets that a partner of AWS manages; AWS documents no rule for others";
@@ -61,11 +59,12 @@ const ONE_POLICY: &str = "a secret has at most one policy, so there is no second
 const NO_CROSS_ACCOUNT: &str = "replication to other accounts is rejected; a resource policy shares a secret instead";
 const NO_ROTATION: &str = "rotations have tests of their own, over the gRPC front and the commands";
 
-/// Members of requests that the server passes over: `Operation.Member`, or `*.Member` for every operation. A member
-/// stands for those within it.
+/// Request fields that the server ignores: `Operation.Field`, or `*.Field` for all operations. An entry also covers
+/// nested fields.
 const IGNORED: &[(&str, &str)] = &[("*.Type", EXTERNAL)];
 
-/// Members of requests that are read and that no call here succeeds with; an operation alone stands for all of its.
+/// Request fields that the server reads but that no successful call here uses. A bare operation name covers all its
+/// fields.
 const NOT_USED: &[(&str, &str)] = &[
     ("AssociateCrossAccountReplica", NO_CROSS_ACCOUNT),
     ("CancelRotateSecret", NO_ROTATION),
@@ -75,7 +74,7 @@ const NOT_USED: &[(&str, &str)] = &[
     ("RotateSecret", NO_ROTATION),
 ];
 
-/// Members of answers that no call here is answered with.
+/// Response fields that no call here returns.
 const NOT_SHOWN: &[(&str, &str)] = &[
     ("*.Type", EXTERNAL),
     ("*.ExternalSecretRotationMetadata", EXTERNAL),
@@ -103,7 +102,7 @@ const NOT_SHOWN: &[(&str, &str)] = &[
     ("*.NextRotationDate", NO_ROTATION),
 ];
 
-/// Bounds that AWS itself does not hold as its model has them: member, bound, reason.
+/// Constraints that AWS itself does not enforce as modeled: field, bound and reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ("BatchGetSecretValue.Filters", "above max 10", OWN_WORDS),
     ("BatchGetSecretValue.Filters.Key", "another word", OWN_WORDS),
@@ -123,7 +122,8 @@ const CANNOT_ENCRYPT: How = Test("a_secret_goes_by_the_state_of_its_key");
 const NOT_DECRYPTED: How = Not("writes compare digests and decrypt nothing");
 const NO_POLICY: How = Not("no member of the request is a policy");
 
-/// Modelled errors: operation or `*`, error, who exercises it. An operation's own line comes before that of all.
+/// Modeled errors: operation or `*`, error, and how it is tested. An entry for a specific operation takes precedence
+/// over `*`.
 const ERRORS: &[(&str, &str, How)] = &[
     ("*", "InternalServiceError", Test("every_error_of_the_service_keeps_its_code_and_spelling")),
     ("*", "ResourceNotFoundException", MISSING),
@@ -201,7 +201,7 @@ const ERRORS: &[(&str, &str, How)] = &[
     ),
 ];
 
-/// The region that all of these are of.
+/// Adds a replica in the primary's own region.
 const OWN_REGION: &str = r#"{"SecretId": "model/kept", "AddReplicaRegions": [{"Region": "us-east-1"}]}"#;
 const NO_POLICY_AT_ALL: &str = r#"{"SecretId": "model/kept", "ResourcePolicy": "{}"}"#;
 const OPEN_POLICY: &str = r#"{"SecretId": "model/kept", "BlockPublicPolicy": true, "ResourcePolicy":
@@ -214,11 +214,10 @@ const TWO_VALUES_OF_KEPT: &str = r#"{"SecretId": "model/kept", "SecretString": "
 const BATCH_BAD_TOKEN: &str = r#"{"Filters": [{"Key": "name", "Values": ["model/"]}], "NextToken": "made-up"}"#;
 const MOVE_OF_SCHEDULED: &str =
     r#"{"SecretId": "model/scheduled", "MoveToVersionId": "00000000-0000-0000-0000-000000000001"}"#;
-/// The token of the version that `model/kept` has from the start, with another value.
+/// Reuses the token of the initial version of `model/kept` with a different value.
 const USED_TOKEN: &str = r#"{"SecretId": "model/kept", "ClientRequestToken": "00000000-0000-0000-0000-000000000001",
     "SecretString": "another value"}"#;
 
-/// Returns whether an operation is served.
 pub(crate) fn is_served(operation: &str) -> bool {
     NOT_SERVED.iter().all(|(listed, _)| *listed != operation)
 }

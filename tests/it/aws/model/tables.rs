@@ -1,54 +1,55 @@
-//! The tables that a served service is checked against beside its model.
+//! The structure of the exception tables that supplement a service's model.
 
-/// The lists of one service, each entry with its reason. The tests fail on an entry that is not true any more.
+/// The tables for one service, with a reason for each entry. The tests fail on stale entries.
 pub(super) struct Tables {
-    /// The name of botocore's model.
+    /// The service name in botocore.
     pub(super) service: &'static str,
-    /// The name of the sheet in `proto/conformance.md`.
+    /// The name of the conformance sheet.
     pub(super) sheet: &'static str,
-    /// True if modelled errors spell `Message`.
+    /// True if modeled errors use the key `Message` rather than `message`.
     pub(super) capital_messages: bool,
-    /// Errors that have no message, so that nobody learns more than their name.
+    /// Errors that have no message, so that they reveal only their code.
     pub(super) silent: &'static [&'static str],
-    /// Errors of operations whose model does not have them: operation, error, reason.
+    /// Errors that an operation returns although its model omits them: operation, error and reason.
     pub(super) beyond: &'static [(&'static str, &'static str, &'static str)],
-    /// Members that a request needs although the model does not say so.
+    /// Fields that are required although the model marks them optional.
     pub(super) needed: &'static [(&'static str, &'static str)],
-    /// All operations of the model.
+    /// All operations in the model.
     pub(super) operations: &'static [&'static str],
-    /// Operations of the model that are not served.
+    /// Unsupported operations.
     pub(super) not_served: &'static [(&'static str, &'static str)],
-    /// Members of requests that the server passes over.
+    /// Request fields that the server ignores.
     pub(super) ignored: &'static [(&'static str, &'static str)],
-    /// Members of requests that are read and that no call here succeeds with.
+    /// Request fields that the server reads but that no successful call here uses.
     pub(super) not_used: &'static [(&'static str, &'static str)],
-    /// Members of answers that no call here is answered with.
+    /// Response fields that no call here returns.
     pub(super) not_shown: &'static [(&'static str, &'static str)],
-    /// Bounds that AWS itself does not hold as its model has them: member, bound, reason.
+    /// Constraints that AWS itself does not enforce as modeled: field, bound and reason.
     pub(super) exceptions: &'static [(&'static str, &'static str, &'static str)],
-    /// Modelled errors: operation or `*`, error, who exercises it. An operation's own line comes before that of all.
+    /// Modeled errors: operation or `*`, error, and how it is tested. An entry for a specific operation takes
+    /// precedence over `*`.
     pub(super) errors: &'static [(&'static str, &'static str, How)],
 }
 
-/// The test that exercises a modelled error.
+/// The way in which a modeled error is tested.
 pub(super) enum How {
-    /// This request, over what every request of the operation needs; null takes a member away.
+    /// Triggered by this request, merged over the operation's minimal request. A null removes a field.
     Here(&'static str),
-    /// The test of this name.
+    /// Covered by the named test.
     Test(&'static str),
-    /// No test, and the reason.
+    /// Untested, for this reason.
     Not(&'static str),
 }
 
 impl Tables {
-    /// The test that exercises an error of an operation.
+    /// Looks up how an error of an operation is tested.
     pub(super) fn how(&self, operation: &str, error: &str) -> Option<&'static How> {
         let of = |name: &str| self.errors.iter().find(|(listed, known, _)| *listed == name && *known == error);
         of(operation).or_else(|| of("*")).map(|(_, _, how)| how)
     }
 }
 
-/// The reason why a member is on a list.
+/// Returns the reason why a field is listed.
 pub(super) fn reason(list: &[(&str, &'static str)], operation: &str, member: &str) -> Option<&'static str> {
     let covers = |listed: &str| {
         let (member, Some((of, name))) = (format!(".{member}."), listed.split_once('.')) else {
@@ -57,7 +58,7 @@ pub(super) fn reason(list: &[(&str, &'static str)], operation: &str, member: &st
         let name = format!(".{name}.");
         if of == "*" { member.contains(&name) } else { of == operation && member.starts_with(&name) }
     };
-    // An operation's own line comes before that of all.
+    // An entry for a specific operation takes precedence over `*`.
     let line = list.iter().filter(|(listed, _)| covers(listed)).max_by_key(|(listed, _)| !listed.starts_with('*'));
     line.map(|(_, reason)| *reason)
 }

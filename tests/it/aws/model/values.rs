@@ -1,4 +1,4 @@
-//! Values just inside and just outside what a shape of the model allows.
+//! Generates boundary values just inside and just outside the constraints of a shape.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -7,27 +7,27 @@ use serde_json::{Map, Value, json};
 
 use super::botocore::{Model, Place, Step, members};
 
-/// Entries of a list without a bound, and characters of a text without one, that are enough to try.
+/// The length to try for an unbounded list or string.
 const ENOUGH: u8 = 8;
 
-/// A value to try.
+/// A test value.
 #[derive(Debug)]
 pub(super) struct Case {
     pub(super) value: Value,
-    /// The bound that the value is at: `max 2048`.
+    /// The bound under test, such as `max 2048`.
     pub(super) bound: String,
-    /// The rules that the value breaks, in AWS's words; empty for a value inside.
+    /// The constraints that the value violates, in AWS's wording. Empty for a valid value.
     pub(super) fails: Vec<Fails>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Fails {
     Text(String),
-    /// None of these words. AWS tells them in no order.
+    /// The value is not in this enum. AWS lists the allowed values in arbitrary order.
     Words(Vec<String>),
 }
 
-/// Values at every bound of a shape.
+/// Returns values at every bound of a shape.
 pub(super) fn cases(model: &Model, shape: &Value) -> Vec<Case> {
     match shape["type"].as_str().unwrap_or_default() {
         "string" if shape["enum"].is_array() => words(shape),
@@ -42,7 +42,7 @@ pub(super) fn cases(model: &Model, shape: &Value) -> Vec<Case> {
     }
 }
 
-/// Texts at the bounds of a shape's length, and one that is not of its pattern.
+/// Returns strings at the length bounds of a shape, and one that does not match its pattern.
 fn texts(shape: &Value) -> Vec<Case> {
     let mut cases = Vec::new();
     let mut at = |value: String, bound: String| {
@@ -60,7 +60,7 @@ fn texts(shape: &Value) -> Vec<Case> {
     }
     if let Some(pattern) = shape["pattern"].as_str() {
         let length = number(shape, "min").unwrap_or(1).max(1);
-        // The one or the other is in no pattern that there is.
+        // Every pattern in the models excludes at least one of these characters.
         let strange = ["~", "\u{100}"].map(|character| character.repeat(length));
         let outside = strange.into_iter().find(|text| !is_match(shape, text));
         at(outside.unwrap_or_default(), format!("not of the pattern {pattern}"));
@@ -117,7 +117,7 @@ fn sizes(shape: &Value, of: &dyn Fn(usize) -> Value) -> Vec<Case> {
     cases
 }
 
-/// AWS's text for a list with an entry that breaks a rule: it names all rules for entries.
+/// Returns AWS's message for a list with an invalid element, which names all element constraints.
 pub(super) fn of_entries(shape: &Value) -> String {
     let length = |word: &str, key: &str| {
         let bound = number(shape, key).unwrap_or(0);
@@ -130,7 +130,7 @@ pub(super) fn of_entries(shape: &Value) -> String {
     format!("Member must satisfy constraint: [{}]", rules.join(", "))
 }
 
-/// An ordinary value of a shape.
+/// Returns an ordinary valid value for a shape.
 pub(super) fn typical(model: &Model, shape: &Value) -> Value {
     match shape["type"].as_str().unwrap_or_default() {
         "string" => match shape["enum"].get(0) {
@@ -150,7 +150,7 @@ pub(super) fn typical(model: &Model, shape: &Value) -> Value {
     }
 }
 
-/// A value of another type.
+/// Returns a value of the wrong type for a shape.
 pub(super) fn of_another_type(shape: &Value) -> Value {
     match shape["type"].as_str().unwrap_or_default() {
         "string" | "blob" | "list" | "map" | "structure" => json!(1),
@@ -158,7 +158,7 @@ pub(super) fn of_another_type(shape: &Value) -> Value {
     }
 }
 
-/// A request with `value` at a place, and ordinary values in the structures on the way.
+/// Sets `value` at a path in the request, filling the enclosing structures with typical values.
 pub(super) fn put(model: &Model, request: &mut Map<String, Value>, place: &Place<'_>, value: Value) {
     let mut built = value;
     let mut structures = place.within.iter().rev();
@@ -181,7 +181,7 @@ pub(super) fn put(model: &Model, request: &mut Map<String, Value>, place: &Place
     request.extend(built);
 }
 
-/// The rules that a text breaks.
+/// Returns the constraints that a string violates.
 fn failures(shape: &Value, text: &str) -> Vec<Fails> {
     let length = length_failure(shape, text.chars().count());
     let pattern = shape["pattern"].as_str().filter(|_| !is_match(shape, text));
@@ -197,7 +197,7 @@ fn length_failure(shape: &Value, length: usize) -> Option<String> {
     }
 }
 
-/// A legal text of `length` characters, or of the nearest length that a legal text has on that side.
+/// Returns a valid string of `length` characters, or of the nearest valid length in the direction given by `at_least`.
 fn nearest(shape: &Value, length: usize, at_least: bool) -> String {
     let allowed = number(shape, "min").unwrap_or(0)..=number(shape, "max").unwrap_or(usize::MAX);
     let length = length.clamp(*allowed.start(), *allowed.end());
@@ -210,7 +210,7 @@ fn nearest(shape: &Value, length: usize, at_least: bool) -> String {
     lengths.iter().find_map(legal).unwrap_or_else(|| panic!("no text of {shape} can be made: teach `near`"))
 }
 
-/// A text of `length` characters, of the shape's pattern if one of a few is.
+/// Returns a string of `length` characters that matches the shape's pattern, if one of a few candidates does.
 fn near(shape: &Value, length: usize) -> String {
     let followed = |start: &str, with: &str, end: &str| {
         let rest = length.saturating_sub(start.len() + end.len());
@@ -227,10 +227,10 @@ fn near(shape: &Value, length: usize) -> String {
     texts.iter().find(|text| is_match(shape, text)).unwrap_or(&texts[0]).clone()
 }
 
-/// Returns whether the whole of a text fits the shape's pattern, if it has one.
+/// Returns whether the whole string matches the shape's pattern, if it has one.
 fn is_match(shape: &Value, text: &str) -> bool {
     let Some(pattern) = shape["pattern"].as_str() else { return true };
-    // `\!`, `\/`, `\_`, `\=` are plain characters to Java and unknown escapes to others.
+    // Java treats `\!`, `\/`, `\_` and `\=` as literals, but other regex engines reject them as unknown escapes.
     let pattern = ["!", "/", "_", "=", "@"]
         .iter()
         .fold(pattern.to_owned(), |pattern, plain| pattern.replace(&format!("\\{plain}"), plain));

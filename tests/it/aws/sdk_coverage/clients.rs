@@ -1,4 +1,4 @@
-//! The clients: each does one call with AWS's member names, bytes in base64 and dates in seconds.
+//! Adapters for the AWS clients. Each makes calls with AWS field names, base64 blobs and timestamps in epoch seconds.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -10,13 +10,13 @@ use crate::support::frontends::Refused;
 pub(super) trait Client {
     fn call(&mut self, operation: &'static str, region: &str, body: &Value) -> Result<Value, Refused>;
 
-    /// Operations that this client is too old for.
+    /// Returns the operations that this client is too old to support.
     fn lacks(&self) -> &'static [&'static str] {
         &[]
     }
 }
 
-/// Operations that only boto3 has so far.
+/// Operations that only boto3 supports so far.
 const NEWEST: &[&str] = &["AssociateCrossAccountReplica", "DisassociateCrossAccountReplica", "ListResourcePolicies"];
 
 pub(super) struct Boto3(Dialog);
@@ -65,7 +65,7 @@ impl Client for RustSdk {
         ask(&mut self.0, operation, region, body)
     }
 
-    /// Newer versions of the SDK need a newer Rust than this workspace asks for.
+    /// Newer SDK versions require a newer Rust than this workspace does.
     fn lacks(&self) -> &'static [&'static str] {
         NEWEST
     }
@@ -83,7 +83,7 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// The AWS CLI: one process a call, with options as people write them.
+/// The AWS CLI, with one process per call and ordinary command-line options.
 pub(super) struct AwsCli(testkit::AwsCli);
 
 impl AwsCli {
@@ -95,7 +95,7 @@ impl AwsCli {
         let directory = tempfile::tempdir()?;
         let mut arguments: Vec<String> =
             ["secretsmanager", &kebab(operation), "--region", region, "--no-paginate"].map(str::to_owned).into();
-        // The CLI writes dates as people read them.
+        // The CLI prints dates in a human-readable format.
         arguments.extend(["--output", "json", "--cli-read-timeout", "60"].map(str::to_owned));
         for (name, value) in body.as_object().into_iter().flatten() {
             let option = kebab(name);
@@ -136,7 +136,7 @@ impl Client for AwsCli {
     }
 }
 
-/// `An error occurred (CODE) when calling the OPERATION operation: MESSAGE`.
+/// Parses `An error occurred (CODE) when calling the OPERATION operation: MESSAGE`.
 fn refusal(said: &str) -> Option<Refused> {
     let (_, rest) = said.split_once("An error occurred (")?;
     let (code, rest) = rest.split_once(')')?;
@@ -144,7 +144,7 @@ fn refusal(said: &str) -> Option<Refused> {
     Some(Refused { code: code.to_owned(), message: message.trim_end().to_owned() })
 }
 
-/// `DescribeSecret` as the CLI spells it: `describe-secret`, and `KMSKeyARN` as `kms-key-arn`.
+/// Converts a name to the CLI's spelling: `DescribeSecret` to `describe-secret`, and `KMSKeyARN` to `kms-key-arn`.
 fn kebab(name: &str) -> String {
     let chars: Vec<char> = name.chars().collect();
     let mut spelled = String::new();
@@ -162,7 +162,7 @@ fn kebab(name: &str) -> String {
     spelled
 }
 
-/// Members whose names end in `Date`, which the CLI writes in one of two ways, in seconds.
+/// Converts fields whose names end in `Date` to epoch seconds, from either of the CLI's two formats.
 fn dates(value: Value) -> Value {
     match value {
         Value::Object(members) => {
@@ -185,7 +185,7 @@ fn seconds(text: &str) -> f64 {
     date.as_second() as f64
 }
 
-/// A program under `tests/clients/`.
+/// Returns the path of a script under `tests/clients/`.
 pub(super) fn script(name: &str) -> String {
     source_root().join("tests/clients").join(name).display().to_string()
 }

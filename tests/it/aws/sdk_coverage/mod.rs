@@ -1,5 +1,5 @@
-//! The whole API by unmodified clients of AWS: one story, told by boto3, the AWS CLI, AWS's SDKs for JavaScript and for
-//! Rust, and a secret behind AWS's caching library. Each client must have called every operation that is served.
+//! Runs one scenario over the whole API with unmodified AWS clients: boto3, the AWS CLI, and the AWS SDKs for
+//! JavaScript and Rust. Each client must call every supported operation. Also tests AWS's caching library.
 
 mod clients;
 
@@ -59,7 +59,7 @@ fn awss_caching_library_keeps_and_renews_a_secret() {
     assert_eq!(lines, ["kept", "old", "3", "0", "renewed", "kept", "renewed"]);
 }
 
-/// Tells the story with one client.
+/// Runs the scenario with one client.
 fn tell(client: &mut dyn Client) {
     let mut story = Story { client, called: BTreeSet::new() };
     story.a_secret_and_its_versions();
@@ -82,7 +82,7 @@ struct Story<'a> {
 }
 
 impl Story<'_> {
-    /// Returns whether this client can call the operation and the cluster serves it.
+    /// Returns whether both this client and the cluster support the operation.
     fn has(&self, operation: &str) -> bool {
         model::is_served(operation) && !self.client.lacks().contains(&operation)
     }
@@ -109,7 +109,7 @@ impl Story<'_> {
     }
 
     fn a_secret_and_its_versions(&mut self) {
-        // The client makes up the token.
+        // The client generates the token.
         let created = self.done(
             "CreateSecret",
             json!({"Name": "kept", "Description": "one", "SecretString": "Ä first", "Tags": [{"Key": "team", "Value": "a b"}]}),

@@ -1,6 +1,6 @@
-//! The traces that keep each line of the checklist of conformance.
+//! Maps each item of the conformance checklist to the traces that cover it.
 
-/// The lines of the checklist of conformance, and the traces that keep them.
+/// Checklist item numbers, and the names of the traces that cover them.
 pub(super) const CHECKLIST: &[(u32, &[&str])] = &[
     (1, &["a token is required before the secret is looked for"]),
     (2, &["a bad name is refused by every operation"]),
@@ -42,7 +42,7 @@ pub(super) const CHECKLIST: &[(u32, &[&str])] = &[
     (19, &["a plan is applied and destroyed twice", "clients::terraform"]),
 ];
 
-/// The lines that other tests keep, or that none keeps yet.
+/// Entries that refer to other tests, or to items that are not covered yet.
 pub(super) const ELSEWHERE: &[&str] = &[
     "aws::secrets",
     "clients::interop",

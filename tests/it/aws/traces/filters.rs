@@ -1,14 +1,14 @@
-//! The matrix of filters: eleven secrets, and which of them each filter finds.
+//! The filter matrix: eleven secrets, and which of them each filter matches.
 
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::Side;
 
-/// Name, description, tags.
+/// A secret's name, description and tags.
 type Described = (&'static str, Option<&'static str>, &'static [(&'static str, &'static str)]);
 
-/// The secrets; a name has a prefix before it that is the same for all.
+/// The test secrets. All names get a common prefix.
 const SECRETS: &[Described] = &[
     ("/testing1", None, &[]),
     ("/testing2", None, &[("team", "blue")]),
@@ -23,12 +23,12 @@ const SECRETS: &[Described] = &[
     ("COMPANY", None, &[]),
 ];
 
-/// Filters as pairs of key and values, and whom they find, in the order of creation.
+/// Filters as pairs of a key and values, and the matching secrets in creation order.
 type Row = (&'static [(&'static str, &'static [&'static str])], &'static [&'static str]);
 
-/// `^` in a value stands for the prefix of the names.
+/// `^` in a value stands for the common name prefix.
 const MATRIX: &[Row] = &[
-    // Names: a prefix, and its case counts.
+    // Names match by case-sensitive prefix.
     (&[("name", &["^/"])], &["/testing1", "/testing2"]),
     (&[("name", &["^/testing2"])], &["/testing2"]),
     (&[("name", &["^testing1 one"])], &[]),
@@ -37,7 +37,7 @@ const MATRIX: &[Row] = &[
     (&[("name", &["^/"]), ("name", &["^/testing1"])], &["/testing1"]),
     (&[("name", &["^/"]), ("name", &["^testing3"])], &[]),
     (&[("name", &["!^/"]), ("name", &["!^d"])], &["testing3", "SecretOne", "Thirdsecret", "prod-AppBeta", "COMPANY"]),
-    // Descriptions: words that begin so, and no case.
+    // Descriptions match by case-insensitive word prefix.
     (&[("description", &["a"])], &["testing3", "d1", "d2", "d4"]),
     (&[("description", &["a secret"])], &["testing3", "d1"]),
     (&[("description", &["A SECRET"])], &["testing3", "d1"]),
@@ -46,7 +46,7 @@ const MATRIX: &[Row] = &[
     (&[("description", &["o t"])], &["d4"]),
     (&[("description", &["wo"])], &[]),
     (&[("description", &["thesecret", "one"])], &["d3", "d4"]),
-    // Tags: prefixes, and their case counts; a key and a value may be those of two tags.
+    // Tags match by case-sensitive prefix. A key and a value may match different tags.
     (&[("tag-key", &["team"])], &["/testing2"]),
     (&[("tag-key", &["Te"])], &["testing3"]),
     (&[("tag-key", &["e"])], &["d1", "d4"]),
@@ -54,7 +54,7 @@ const MATRIX: &[Row] = &[
     (&[("tag-value", &["Blu", "prod"])], &["testing3", "d1"]),
     (&[("tag-key", &["env"]), ("tag-value", &["test"])], &["d4"]),
     (&[("tag-key", &["team"]), ("tag-value", &["prod"])], &[]),
-    // Everything: words of one attribute, split at signs and at capitals.
+    // `all` matches the words of any one attribute, split at punctuation and capital letters.
     (&[("all", &["sec"])], &["testing3", "d1", "SecretOne"]),
     (&[("all", &["Secret"])], &["testing3", "d1", "SecretOne"]),
     (&[("all", &["ret"])], &[]),
@@ -65,16 +65,16 @@ const MATRIX: &[Row] = &[
     (&[("all", &["blue"])], &["/testing2", "testing3"]),
     (&[("all", &["prod"])], &["d1", "prod-AppBeta"]),
     (&[("all", &["/"])], &[]),
-    // Keys that nothing here has.
+    // Filter keys that match none of these secrets.
     (&[("owning-service", &["rds"])], &[]),
     (&[("primary-region", &["us-east-1"])], &[]),
-    // A negated value finds what does not match it, also beside values that are to match.
+    // A negated value excludes its matches, even when combined with positive values.
     (&[("description", &["!a"]), ("name", &["^d"])], &["d3"]),
     (&[("name", &["^d", "!^d4"])], &["d1", "d2", "d3"]),
     (&[("name", &["^d4", "!^d"])], &[]),
 ];
 
-/// Plays the matrix with ListSecrets and with BatchGetSecretValue. Answers what is wrong.
+/// Runs the matrix with ListSecrets and BatchGetSecretValue, and returns the mismatches.
 pub(super) async fn play(side: &mut Side) -> Vec<String> {
     let prefix = format!("{}-filters.", side.name());
     for (name, description, tags) in SECRETS {

@@ -1,9 +1,8 @@
-//! Recorded answers of AWS, step by step, from one table on both fronts: [`table`] holds requests and answers as data,
-//! and this file plays them.
+//! Replays traces recorded from AWS against both APIs. The requests and expected responses are defined as data.
 //!
-//! In a request and in an answer `$name` is the secret of the trace, `$arn` its ARN, `$partial` the ARN without its
-//! suffix, and `$1` to `$9` are tokens. In an answer `"*"` is anything, `"*day"` midnight of a day, and null is a
-//! member that is not there. An answer without such signs is compared byte by byte where it is JSON.
+//! In requests and responses, `$name` is the trace's secret, `$arn` its ARN, `$partial` the ARN without its suffix, and
+//! `$1` to `$9` are tokens. In responses, `"*"` matches anything, `"*day"` matches any midnight, and null requires the
+//! field to be absent. A JSON response without wildcards is compared byte for byte.
 
 mod checklist;
 mod filters;
@@ -51,13 +50,13 @@ fn every_line_of_the_checklist_has_its_trace_or_its_test() {
     assert_eq!(checklist::CHECKLIST.len(), 19);
 }
 
-/// A front, as raw as it gets.
+/// A low-level client for either API.
 enum Side {
     Json(SignedClient),
     Grpc(Box<Front>),
 }
 
-/// An answer: as JSON, and the bytes of its body where there are such.
+/// A response as JSON, with its raw body if available.
 type Answered = (Result<Value, Refused>, Option<String>);
 
 impl Side {
@@ -71,13 +70,13 @@ impl Side {
     async fn ask(&mut self, operation: &str, body: &str) -> Result<Answered, String> {
         match self {
             Self::Json(client) => ask_json(client, operation, body).await,
-            // A refusal counts as ours only if its details say so: `Front` demands them.
+            // An error only counts as the service's if it has error details, which the gRPC helper checks.
             Self::Grpc(front) => Ok((front.call(operation, serde_json::from_str(body).unwrap()).await, None)),
         }
     }
 }
 
-/// Asks over AWS JSON, and demands all that AWS's front promises of every answer.
+/// Sends an AWS JSON request, and checks the properties that every AWS response must have.
 async fn ask_json(client: &SignedClient, operation: &str, body: &str) -> Result<Answered, String> {
     let request = client.sign(client.request(operation, body), SystemTime::now()).unwrap();
     let answer = client.send(request).await.unwrap();
@@ -98,13 +97,13 @@ async fn ask_json(client: &SignedClient, operation: &str, body: &str) -> Result<
     demand(header("x-amzn-errortype") == code, "another code in the header")?;
     let spelling = if FRAMEWORK.contains(&code.as_str()) { "message" } else { "Message" };
     let message = json[spelling].as_str().unwrap_or_default().to_owned();
-    // The body to the byte: two members, in this order.
+    // The body must match exactly: two fields, in this order.
     let exact = format!("{{\"__type\":\"{code}\",\"{spelling}\":{}}}", Value::from(message.as_str()));
     demand(answer.body == exact, &format!("the body is not {exact}"))?;
     Ok((Err(Refused { code, message }), Some(answer.body)))
 }
 
-/// Codes that AWS's front-end framework answers with; its messages are spelled small.
+/// Error codes from AWS's frontend framework, which uses a lowercase `message` key.
 const FRAMEWORK: [&str; 4] =
     ["ValidationException", "AccessDeniedException", "SerializationException", "UnknownOperationException"];
 
@@ -123,7 +122,7 @@ impl<'a> Play<'a> {
         Self { side, trace, name, arn: String::new(), tokens }
     }
 
-    /// Plays a trace to its end, or to the first step that is not as recorded.
+    /// Replays a trace to its end, or to the first step that differs from the recording.
     async fn all(mut self, trace: &Trace) -> Result<(), String> {
         for (number, step) in trace.steps.iter().enumerate() {
             self.step(step).await.map_err(|wrong| {
@@ -176,8 +175,7 @@ impl<'a> Play<'a> {
     }
 }
 
-/// Returns whether an expected answer can be compared byte by byte: nothing in it is open, not even the order of
-/// labels.
+/// Returns whether an expected response can be compared byte for byte: it has no wildcards and no unordered labels.
 fn is_exact(expected: &Value) -> bool {
     match expected {
         Value::String(text) => !text.starts_with('*'),
@@ -188,7 +186,7 @@ fn is_exact(expected: &Value) -> bool {
     }
 }
 
-/// Compares what may be open. Lists of texts have no order; with `whole`, no other members are allowed.
+/// Compares a response with a pattern. String lists are unordered. With `whole`, extra fields are not allowed.
 fn same(place: &str, expected: &Value, answer: &Value, whole: bool) -> Result<(), String> {
     let differs = || Err(format!("{place:?} is {answer}, not {expected}"));
     match (expected, answer) {

@@ -1,12 +1,12 @@
-//! A line of the table, and how one is written.
+//! Types and constructors for defining traces.
 
-/// A story of one secret.
+/// A sequence of operations on one secret.
 pub(super) struct Trace {
     pub(super) name: &'static str,
     pub(super) steps: &'static [Step],
 }
 
-/// A request, and what comes of it.
+/// A request and its expected outcome.
 pub(super) struct Step {
     pub(super) operation: &'static str,
     pub(super) request: &'static str,
@@ -15,15 +15,15 @@ pub(super) struct Step {
 
 #[derive(Debug)]
 pub(super) enum Expected {
-    /// These members and no others.
+    /// Exactly these fields.
     Answer(&'static str),
-    /// These members, whatever else there is.
+    /// At least these fields.
     Part(&'static str),
-    /// A success that says nothing.
+    /// A success with an empty response.
     Nothing,
-    /// The code and the text.
+    /// An error with this code and message.
     Refusal(&'static str, &'static str),
-    /// The code; the text of AWS is not known.
+    /// An error with this code. AWS's message is unknown.
     Code(&'static str),
 }
 

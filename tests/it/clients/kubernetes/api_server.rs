@@ -1,4 +1,4 @@
-//! A real API server of Kubernetes with a database of its own, on loopback. It has no nodes, so its pods do not run.
+//! Runs a real Kubernetes API server with its own etcd on loopback. It has no nodes, so pods never run.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::{PATIENCE, Program, free_ports, until};
 
-/// The credential of the cluster's administrator.
+/// The cluster administrator's bearer token.
 const TOKEN: &str = "the-token-of-the-administrator";
 
 pub(super) struct ApiServer {
@@ -25,7 +25,7 @@ pub(super) struct ApiServer {
 impl Drop for ApiServer {
     fn drop(&mut self) {
         for child in &mut self.children {
-            // One that has ended by itself is no error here.
+            // The process may have exited already.
             let _ended = child.kill();
             let _ended = child.wait();
         }
@@ -33,7 +33,7 @@ impl Drop for ApiServer {
 }
 
 impl ApiServer {
-    /// Starts the server with the settings of kubeadm, as far as they concern tokens. It may not be ready yet.
+    /// Starts the server with kubeadm's token settings. Does not wait for it to become ready.
     pub(super) fn start(programs: &Path) -> Self {
         let (folder, first) = (TempDir::with_prefix("conclave-kubernetes-").unwrap(), free_ports(3).unwrap());
         let [client, peer, port] = [first, first + 1, first + 2];
@@ -54,7 +54,7 @@ impl ApiServer {
         let [client, peer] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
         let database = [
             "--data-dir=etcd".to_owned(),
-            // Nothing of it outlives the test.
+            // The data does not need to outlive the test.
             "--unsafe-no-fsync".to_owned(),
             format!("--listen-client-urls={client}"),
             format!("--advertise-client-urls={client}"),
@@ -92,7 +92,7 @@ impl ApiServer {
         Self { folder, port, ca, children }
     }
 
-    /// The last lines that the server has written.
+    /// Returns the tail of the server log.
     fn log(&self) -> String {
         let log = fs::read_to_string(self.folder.path().join("kube-apiserver.log")).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
@@ -100,7 +100,7 @@ impl ApiServer {
     }
 }
 
-/// The command of people, with a configuration that knows these servers by name. The first is the one that it means.
+/// kubectl, configured with a named context for each server. The first is the default.
 pub(super) struct Kubectl {
     program: PathBuf,
     home: TempDir,
@@ -141,7 +141,7 @@ impl Kubectl {
         kubectl
     }
 
-    /// The file with its configuration, which `KUBECONFIG` names.
+    /// Returns the path to use as `KUBECONFIG`.
     pub(super) fn config(&self) -> PathBuf {
         self.home.path().join("config")
     }

@@ -1,5 +1,5 @@
-//! Pods of Kubernetes with the tokens of a real API server: the guide word for word, a second cluster with the same
-//! issuer, gRPC without a certificate, and the end of a service account.
+//! Tests pod authentication with tokens from a real Kubernetes API server: the manual's steps verbatim, a second
+//! cluster with the same issuer, gRPC without a client certificate, and service account deletion.
 
 mod api_server;
 
@@ -18,14 +18,14 @@ use self::api_server::{ApiServer, Kubectl};
 use crate::docs::{example, follow};
 
 const GUIDE: &str = "deploy/docs/guides/kubernetes.md";
-/// The account on the page.
+/// The account ID in the manual's examples.
 const ACCOUNT: &str = "123456789012";
 const PROGRAM: &str = r#"
 import boto3
 print(boto3.client("secretsmanager").get_secret_value(SecretId="shop/db")["SecretString"])
 "#;
 
-/// A cluster of Conclave, and one of Kubernetes whose pods it is to let in.
+/// A Conclave cluster, and the Kubernetes cluster whose pods it authenticates.
 struct Site<'a> {
     cluster: &'a Cluster,
     account: String,
@@ -34,7 +34,7 @@ struct Site<'a> {
 }
 
 impl Site<'_> {
-    /// Runs what the guide says below these headings, in one shell.
+    /// Runs the manual's commands under `headings` in one shell.
     fn follow(&self, headings: &[&str]) {
         let provision = self.cluster.provision();
         let folders = [provision.binary(), provision.python().unwrap()].map(|program| program.parent().unwrap());
@@ -45,7 +45,7 @@ impl Site<'_> {
         follow(GUIDE, headings, bash, |command| command.replace(ACCOUNT, &self.account));
     }
 
-    /// A token as a kubelet gets it for the guide's pod; `context` names the cluster of Kubernetes.
+    /// Requests a token for the manual's example pod, as a kubelet does. `context` selects the Kubernetes cluster.
     fn token(&self, context: &str) -> String {
         let create = ["--context", context, "create", "token", "billing", "--namespace", "shop"];
         self.kubectl.run(&[&create[..], &["--audience", "sts.amazonaws.com", "--duration", "1h"]].concat())
@@ -55,7 +55,7 @@ impl Site<'_> {
         format!("arn:aws:iam::{}:role/{name}", self.account)
     }
 
-    /// The code that AssumeRoleWithWebIdentity ends with; empty for a session.
+    /// Calls AssumeRoleWithWebIdentity and returns the error code, or an empty string on success.
     async fn assume(&self, role: &str, token: &str) -> String {
         let node = self.cluster.signed(self.cluster.ids().unwrap()[0]).unwrap();
         let (role, session) = (self.role(role), "pod");
@@ -84,7 +84,7 @@ async fn pods_get_in_as_the_guide_says_and_stay_out_once_their_service_account_i
     site.follow(&["Set up pod authentication", "Connect multiple Kubernetes clusters"]);
     assert_eq!(run_pod(&site), "from a pod\n");
     assert_eq!(by_grpc(&site).await, "from a pod");
-    // The other cluster signs for the same issuer and the same name.
+    // The other cluster signs tokens with the same issuer and subject.
     assert_eq!(site.assume("billing", &site.token("east")).await, "AccessDenied");
 
     site.follow(&["Reject tokens of deleted pods"]);
@@ -100,7 +100,7 @@ async fn pods_get_in_as_the_guide_says_and_stay_out_once_their_service_account_i
     .unwrap();
 }
 
-/// Makes the guide's pod, and runs its program with the environment and the files that a kubelet would give it.
+/// Creates the manual's example pod, and runs its program with the environment and files that a kubelet would provide.
 fn run_pod(site: &Site<'_>) -> String {
     let pod = example(GUIDE, "Set up pod authentication", "yaml").replace(ACCOUNT, &site.account);
     site.kubectl.program(&["apply", "--filename", "-"]).stdin(pod).run().unwrap().success().unwrap();
@@ -141,7 +141,7 @@ fn run_pod(site: &Site<'_>) -> String {
     program.run().unwrap().success().unwrap()
 }
 
-/// Reads the secret over gRPC with the token and the authority of the nodes, and nothing else.
+/// Reads the secret over gRPC using only the token and the server CA.
 async fn by_grpc(site: &Site<'_>) -> String {
     let ca = fs::read_to_string(site.cluster.variable("CONCLAVE_CA").unwrap()).unwrap();
     let node = site.cluster.nodes().unwrap().remove(0).client_addr;

@@ -1,4 +1,4 @@
-//! One client: it draws its requests from the seed, and notes its answers in the history.
+//! A linearizability test client. It generates requests from the seed and records their outcomes in the history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -15,36 +15,36 @@ use testkit::{Cluster, Fate, SignedClient, SignedConnection, judge, requests};
 use tokio::net::TcpStream;
 use tonic::transport::Channel;
 
-/// Time for one attempt. Shorter than the server's own deadline, so that some answers come to nobody.
+/// The timeout for one attempt. It is shorter than the server's deadline, so that some responses are lost.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2_500);
-/// Attempts at a write by a client that asks again with the same token.
+/// The number of attempts per write for clients that retry with the same token.
 const ATTEMPTS: usize = 3;
-/// Pause of a client whose attempt failed.
+/// The delay after a failed attempt.
 const FAILED_PAUSE: Duration = Duration::from_millis(50);
-/// Pause of a client between two operations.
+/// The delay between two operations of a client.
 const THINKS_MS: std::ops::Range<u64> = 2..40;
-/// Secrets that are new in each phase. The first is written to by everybody, the last is also deleted.
+/// The number of new secrets per phase. All clients write to the first, and the last is also deleted.
 const SECRETS: usize = 12;
-/// Versions of one secret, below the quota of young ones.
+/// The maximum number of versions per secret, which is below the quota for recent versions.
 const VERSIONS: usize = 70;
-/// Versions that a client remembers of a secret, to go back to.
+/// The number of versions per secret that a client remembers as rollback targets.
 const REMEMBERED: usize = 4;
-/// The refusal of a swap from a version that is not current.
+/// The error message for a compare-and-swap from a version that is not current.
 const NOT_CURRENT: &str = "must be set to the version that currently has the staging label";
 
-/// The state that the clients of a run share.
+/// State shared by the clients of a run.
 #[derive(Debug, Default)]
 pub(super) struct Shared {
     pub(super) seed: u64,
     pub(super) recorder: Recorder,
     pub(super) stop: AtomicBool,
-    /// Number of faults that are over; each phase has secrets of its own.
+    /// The number of completed faults. Each phase uses its own secrets.
     pub(super) phase: AtomicUsize,
-    /// Definite answers of each node.
+    /// The number of definite responses from each node.
     pub(super) answers: BTreeMap<u64, AtomicU64>,
-    /// Versions of each secret.
+    /// The number of versions of each secret.
     versions: Mutex<BTreeMap<String, usize>>,
-    /// Answers that no healthy or faulty cluster gives.
+    /// Responses that a cluster must never return, even under faults.
     pub(super) unexpected: Mutex<Vec<String>>,
 }
 
@@ -54,7 +54,7 @@ impl Shared {
         Arc::new(Self { seed, answers, ..Self::default() })
     }
 
-    /// Returns whether the secret has room for one more version.
+    /// Counts another version of the secret, and returns whether it is within the limit.
     fn takes_version(&self, key: &str) -> bool {
         let mut versions = self.versions.lock().unwrap();
         let count = versions.entry(key.to_owned()).or_default();
@@ -63,7 +63,6 @@ impl Shared {
     }
 }
 
-/// The protocol between a client and its node.
 enum Front {
     Grpc(SecretsClient<Channel>),
     Aws { client: SignedClient, connection: Option<SignedConnection> },
@@ -75,20 +74,20 @@ pub(super) struct Client {
     node: u64,
     address: String,
     front: Front,
-    /// True if the last attempt had no answer: the node may be down.
+    /// True if the last attempt got no response, so the node may be down.
     is_doubtful: bool,
     asks_again: bool,
     random: Rng,
     writes: usize,
-    /// Secrets that it has seen.
+    /// The secrets that this client has seen.
     known: BTreeSet<String>,
-    /// The versions that it last saw current.
+    /// The versions that this client most recently saw as current.
     remembered: BTreeMap<String, Vec<String>>,
     shared: Arc<Shared>,
 }
 
 impl Client {
-    /// A client that stays with one node. Every second one speaks the AWS protocol, and every second one asks again.
+    /// Creates a client pinned to one node. Half of the clients use the AWS API, and half retry their writes.
     pub(super) fn new(cluster: &Cluster, shared: &Arc<Shared>, number: usize) -> Result<Self> {
         let ids = cluster.ids()?;
         let node = ids[number % ids.len()];
@@ -113,7 +112,6 @@ impl Client {
         })
     }
 
-    /// Goes on until the run is stopped.
     pub(super) async fn run(mut self) {
         while !self.shared.stop.load(Ordering::Relaxed) {
             let (key, request) = self.draw();
@@ -126,7 +124,7 @@ impl Client {
         }
     }
 
-    /// Reads a secret until there is an answer; for the end, when nothing is broken.
+    /// Reads a secret until it gets a definite response. Used at the end of a run, after all faults are healed.
     pub(super) async fn read(&mut self, key: &str) -> Result<()> {
         for _ in 0..ATTEMPTS {
             if self.is_there().await && self.perform(key, Request::Get).await {
@@ -137,7 +135,7 @@ impl Client {
         anyhow::bail!("node {} does not answer a read of {key}", self.node)
     }
 
-    /// The next operation.
+    /// Generates the next operation.
     fn draw(&mut self) -> (String, Request) {
         let phase = self.shared.phase.load(Ordering::Relaxed);
         let (is_old, is_hot) = (self.random.u8(..10) == 0, self.random.u8(..4) == 0);
@@ -164,14 +162,14 @@ impl Client {
         (key, request)
     }
 
-    /// A ClientRequestToken, which is also the id of the version.
+    /// Generates a ClientRequestToken, which is also the version ID.
     fn token(&mut self) -> String {
         self.writes += 1;
         format!("c{:02}-w{:05}-run-{:020}", self.number, self.writes, self.shared.seed)
     }
 
-    /// Returns whether the node takes connections. A dead one is not asked, or it would leave a thousand unknown
-    /// writes.
+    /// Returns whether the node accepts connections. Clients skip a node that is down, which would otherwise produce
+    /// thousands of writes with unknown outcomes.
     async fn is_there(&mut self) -> bool {
         if !self.is_doubtful {
             return true;
@@ -189,9 +187,9 @@ impl Client {
         !self.is_doubtful
     }
 
-    /// Asks, and notes what it heard. Whether that was a definite answer.
+    /// Sends a request and records its outcome. Returns whether the outcome is definite.
     async fn perform(&mut self, key: &str, request: Request) -> bool {
-        // A secret that was deleted and made again does not know the token of its former life.
+        // Do not retry on a secret that gets deleted: once recreated, it has forgotten the earlier token.
         let attempts = match &request {
             Request::Create(_) | Request::Put(_) if self.asks_again && !is_mortal(key) => ATTEMPTS,
             _ => 1,
@@ -203,7 +201,7 @@ impl Client {
                 break;
             }
             tokio::time::sleep(FAILED_PAUSE).await;
-            // Only an acknowledgement says how the earlier attempt ended.
+            // Only an acknowledgement resolves the outcome of the earlier attempt.
             if self.is_there().await && self.attempt(key, &request).await == Outcome::Done {
                 outcome = Outcome::Done;
             }
@@ -244,7 +242,7 @@ impl Client {
             Front::Aws { client, connection } => {
                 let answer = tokio::time::timeout(ATTEMPT_TIMEOUT, over_aws(client, connection, key, request)).await;
                 if !matches!(answer, Ok(Answer::Done(_) | Answer::Refused { .. })) {
-                    // Another answer might come on it, to a question that nobody waits for any more.
+                    // Drop the connection, because a late response to the abandoned request could still arrive on it.
                     *connection = None;
                 }
                 answer
@@ -274,12 +272,11 @@ impl Client {
     }
 }
 
-/// The name of a secret.
 pub(super) fn key(seed: u64, phase: usize, number: usize) -> String {
     format!("linearizability/{seed}/{phase}/{}{number}", if number == SECRETS - 1 { "mortal-" } else { "" })
 }
 
-/// All names of a run.
+/// Returns all secret names of a run.
 pub(super) fn keys(seed: u64, phases: usize) -> impl Iterator<Item = String> {
     (0..phases).flat_map(move |phase| (0..SECRETS).map(move |number| key(seed, phase, number)))
 }
@@ -292,13 +289,12 @@ fn value_of(version: &str) -> String {
     format!("the value of {version}")
 }
 
-/// The answer of a node.
 enum Answer {
-    /// Yes; to a get the version and its value.
+    /// Success, with the version and value for a read.
     Done(Option<(String, String)>),
-    /// No, by its own word.
+    /// An explicit error from the node.
     Refused { code: String, message: String },
-    /// Nothing that can be relied on.
+    /// No reliable response.
     Nothing,
 }
 
@@ -364,7 +360,7 @@ async fn over_aws(
     }
 }
 
-/// The status, the body and the error code of an answer.
+/// Sends a request and returns the status, body and error code of the response.
 async fn ask(
     client: &SignedClient,
     connection: &mut Option<SignedConnection>,

@@ -1,7 +1,8 @@
-//! One copy of every secret, as far as any client can tell, whatever breaks.
+//! Checks that operations on secrets are linearizable under faults.
 //!
-//! A run draws its faults and what its clients do from a seed. While everything breaks, they write, read, swap and
-//! delete at all nodes; then all of it must have an order in which one copy would have answered so.
+//! A run generates its faults and client operations from a seed. While faults are injected, clients write, read,
+//! compare-and-swap and delete on all nodes. The resulting history must be equivalent to a sequential execution on a
+//! single copy.
 
 mod client;
 
@@ -25,17 +26,16 @@ use client::{Client, Shared};
 
 /// Number of consecutive seeds.
 const RUNS: u64 = 2;
-/// The only kind of fault, such as `kill-all`; without it, all of them.
+/// Restricts faults to one kind, such as `kill-all`. All kinds are used by default.
 const FAULT: &str = "CONCLAVE_TEST_FAULT";
-/// Runs that share a cluster: starting one costs some seconds. The later ones start from checkpoints.
+/// The number of runs that share a cluster, which takes seconds to start. Later runs restart nodes from checkpoints.
 const RUNS_OF_A_CLUSTER: u64 = 5;
-/// Clients, a third of them at each node.
+/// The number of clients, spread evenly over the three nodes.
 const CLIENTS: usize = 24;
-/// Faults of a run.
 const FAULTS: usize = 9;
-/// Operations of a run at least.
+/// The minimum number of operations per run.
 const OPERATIONS: usize = 2_000;
-/// Definite answers of every node that are demanded between two faults.
+/// The number of definite responses required from every node between faults.
 const PROGRESS: u64 = 25;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
@@ -60,7 +60,7 @@ async fn every_secret_is_one_copy_while_nodes_die_pause_and_are_cut_off() {
     }
 }
 
-/// The command that draws the same faults and the same operations again.
+/// Returns the command that replays the same faults and operations.
 fn replay(seed: u64) -> String {
     let given = |name: &str| env::var(name).map(|value| format!("{name}={value} ")).unwrap_or_default();
     let (fault, binary) = (given(FAULT), given("CONCLAVE_BIN"));
@@ -70,7 +70,7 @@ fn replay(seed: u64) -> String {
     )
 }
 
-/// The faults of a run.
+/// Generates the fault plan for a seed.
 fn planned(seed: u64) -> Result<Plan> {
     let random = &mut Rng::with_seed(seed);
     match env::var(FAULT) {
@@ -79,8 +79,8 @@ fn planned(seed: u64) -> Result<Plan> {
     }
 }
 
-/// A cluster with links, if they are needed: they cost a kill of every node, and a build that loses what it has just
-/// acknowledged is to be caught later.
+/// Starts a cluster, with controllable links only if the plan needs them. Setting up links kills every node, and a
+/// build that loses freshly acknowledged writes should be caught by the checker rather than during setup.
 async fn start(plan: &Plan) -> Result<(Cluster, Option<Links>)> {
     if !plan.needs_links() {
         return Ok((Cluster::start(3)?, None));
@@ -105,7 +105,7 @@ async fn run(cluster: &Cluster, links: Option<&Links>, seed: u64, plan: &Plan) -
         failed => failed,
     };
 
-    // Also when something else went wrong: that may be what a broken promise led to.
+    // Check the history even after another failure, which may itself result from a violation.
     let history = shared.recorder.history();
     let checked = linearizable::check(&history);
     let unexpected = std::mem::take(&mut *shared.unexpected.lock().unwrap());
@@ -123,7 +123,7 @@ async fn run(cluster: &Cluster, links: Option<&Links>, seed: u64, plan: &Plan) -
     Ok(tally)
 }
 
-/// All faults, with progress at every node before and after each.
+/// Injects all faults, requiring progress on every node before and after each.
 async fn suffer(cluster: &Cluster, links: Option<&Links>, plan: &Plan, shared: &Arc<Shared>) -> Result<()> {
     progress(shared).await.context("before the first fault")?;
     for (position, planned) in plan.0.iter().enumerate() {
@@ -139,7 +139,7 @@ async fn suffer(cluster: &Cluster, links: Option<&Links>, plan: &Plan, shared: &
     .await
 }
 
-/// Waits until every node has answered more.
+/// Waits until every node has returned more definite responses.
 async fn progress(shared: &Shared) -> Result<()> {
     let answers = |id: &u64| shared.answers[id].load(Ordering::Relaxed);
     let targets: Vec<(u64, u64)> = shared.answers.keys().map(|id| (*id, answers(id) + PROGRESS)).collect();
@@ -149,7 +149,7 @@ async fn progress(shared: &Shared) -> Result<()> {
     .await
 }
 
-/// With everything healed and no client writing, all nodes have one state, and each of them shows every secret.
+/// Checks that all nodes converge and can serve every secret, once faults are healed and writes have stopped.
 async fn see_all(cluster: &Cluster, shared: &Arc<Shared>, phases: usize) -> Result<()> {
     cluster.settled().await?;
     cluster.common_digest().await?;
@@ -172,7 +172,7 @@ async fn see_all(cluster: &Cluster, shared: &Arc<Shared>, phases: usize) -> Resu
     Ok(())
 }
 
-/// Leaves the whole history beside the logs, for people who look into it.
+/// Saves the full history next to the logs, for debugging.
 fn keep(cluster: &Cluster, seed: u64, history: &History) -> Result<()> {
     let lines: Vec<String> =
         history.operations.iter().map(|operation| format!("{} {operation}", operation.key)).collect();

@@ -1,5 +1,5 @@
-//! A sealed node serves nothing, holds no key, and says so. The tests show the ways that unseal it, and those that must
-//! not.
+//! A sealed node serves nothing, holds no keys, and reports that it is sealed. These tests cover what can and cannot
+//! unseal it.
 
 mod peers;
 mod providers;
@@ -30,7 +30,7 @@ use crate::support::bulk;
 pub(crate) const NAME: &str = "seal/name-5d0c91e7b2f64a83";
 pub(crate) const VALUE: &str = "value-0c6b1f7d2a9e4853";
 
-/// The status and the body of a path of one node.
+/// Sends a GET request to a node, and returns the status and body.
 async fn get(cluster: &Cluster, id: u64, path: &str) -> (StatusCode, String) {
     get_by(cluster.channel(id).unwrap(), path).await
 }
@@ -48,7 +48,7 @@ pub(crate) fn conclave(cluster: &Cluster, arguments: &[&str]) -> Value {
     cluster.conclave(arguments).args(["--output", "json"]).run().unwrap().json().unwrap()
 }
 
-/// The seal of each node, as the node reports it, by id; nodes that do not answer are left out.
+/// Returns the seal status that each node reports, by node ID. Unreachable nodes are omitted.
 pub(crate) fn seals(cluster: &Cluster) -> BTreeMap<u64, Value> {
     let finished = cluster.conclave(["operator", "seal-status", "--output", "json"]).run().unwrap();
     let told: Value = serde_json::from_str(&finished.stdout).unwrap();
@@ -68,7 +68,7 @@ fn keyfile(cluster: &Cluster, id: u64) -> PathBuf {
     cluster.dir().join(format!("nodes/{id}/root.keyfile"))
 }
 
-/// Takes the keyfile away, so that nothing at hand opens the root key.
+/// Hides the keyfile, so that no available provider can unwrap the root key.
 pub(crate) fn hide_keyfile(cluster: &Cluster, id: u64) {
     fs::rename(keyfile(cluster, id), keyfile(cluster, id).with_extension("hidden")).unwrap();
 }
@@ -96,12 +96,12 @@ pub(crate) async fn reads(cluster: &Cluster, id: u64) {
     .unwrap();
 }
 
-/// A node's client port, with a certificate of the cluster that is bound to nobody.
+/// Connects to a node's client port with a valid certificate that is not bound to a principal.
 fn channel_of_nobody(cluster: &Cluster, id: u64) -> Channel {
     cluster.channel_by(id, "spiffe://corp/billing").unwrap()
 }
 
-/// The patterns that are in the memory of a process; `None` if the test may not read it.
+/// Returns whether each pattern is in a process's memory, or `None` if the test may not read it.
 fn in_memory(pid: u32, patterns: &[&[u8]]) -> Option<Vec<bool>> {
     let escaped = |pattern: &&[u8]| pattern.iter().map(|byte| format!("\\x{byte:02x}")).collect::<String>();
     let searched = patterns.iter().map(|pattern| Regex::new(&format!("(?-u){}", escaped(pattern))).unwrap());
@@ -136,7 +136,7 @@ async fn a_sealed_cluster_serves_nothing_keeps_no_key_and_opens_again() {
     .await
     .unwrap();
     assert!(get(&cluster, 1, "/metrics").await.1.contains("\nconclave_sealed 0\n"));
-    // The key of the keyfile is read when it is used. The name is in the state, in the clear.
+    // The keyfile is only read on demand. The secret name is in the in-memory state in plaintext.
     let digits = fs::read_to_string(keyfile(&cluster, 1)).unwrap();
     let key = hex::decode(digits.trim()).unwrap();
     let patterns = [NAME.as_bytes(), key.as_slice(), digits.trim().as_bytes()];
@@ -151,7 +151,7 @@ async fn a_sealed_cluster_serves_nothing_keeps_no_key_and_opens_again() {
         assert_eq!(get(&cluster, *id, "/healthz").await, (StatusCode::OK, "ok\nsealed\n".to_owned()));
         assert_eq!(get(&cluster, *id, "/readyz").await, (StatusCode::SERVICE_UNAVAILABLE, "sealed\n".to_owned()));
         assert!(get(&cluster, *id, "/metrics").await.1.contains("\nconclave_sealed 1\n"));
-        // The request has another name than the one that is searched for: a request is in memory too.
+        // Request a different name from the one being searched for, because requests are in memory too.
         let answer =
             cluster.signed(*id).unwrap().call("GetSecretValue", &json!({ "SecretId": "other" })).await.unwrap();
         assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -164,26 +164,27 @@ async fn a_sealed_cluster_serves_nothing_keeps_no_key_and_opens_again() {
             assert!(before.as_ref().unwrap()[0], "the name was not found in memory before, so nothing is shown");
         }
     }
-    // A sealed node stays sealed over restarts, with the keyfile there and peers that could be asked.
+    // A sealed node stays sealed across restarts, even with its keyfile present and peers reachable.
     restart(&cluster, &ids[..1]);
     until_sealed(&cluster, &ids);
 
-    // The keyfile is there, and not for everybody to use against an operator's word.
+    // Although the keyfile is present, an unprivileged client cannot use it to override an operator's seal.
     let mut nobody = SealClient::new(channel_of_nobody(&cluster, 1));
     let refused = nobody.unseal(UnsealRequest { credential: None }).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::PermissionDenied, "{refused:?}");
     assert_eq!(seals(&cluster)[&1]["sealed"], true);
 
-    // A client without a binding learns from a sealed node no more than health says, and nothing from an open one.
+    // An unbound client learns no more from a sealed node than the health check reveals, and nothing from an unsealed
+    // one.
     let status = nobody.seal_status(SealStatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status, SealStatusResponse { node: 1, sealed: true, ..SealStatusResponse::default() });
-    // Told again, each says that it was sealed already.
+    // Sealing again reports that each node was already sealed.
     let again = conclave(&cluster, &["operator", "seal"]);
     let nodes = again["nodes"].as_array().unwrap();
     assert_eq!(nodes.iter().map(|node| node["id"].as_u64().unwrap()).collect::<Vec<_>>(), ids, "{again}");
     assert!(nodes.iter().all(|node| node["was_sealed"] == true && node["error"].is_null()), "{again}");
 
-    // One is not a quorum, but it does not need to be sealed for that.
+    // Unsealing a node does not require a quorum.
     let unsealed = conclave(&cluster, &["operator", "unseal"]);
     assert!(unsealed["nodes"].as_array().unwrap().iter().all(|node| node["sealed"] == false), "{unsealed}");
     for id in &ids {
@@ -199,7 +200,8 @@ async fn a_sealed_cluster_serves_nothing_keeps_no_key_and_opens_again() {
     let told = nobody.unseal(UnsealRequest { credential: None }).await.unwrap().into_inner();
     assert_eq!(told, SealStatusResponse::default());
 
-    // Sealed for want of a keyfile, then by an operator: the keyfile alone does not open them any more.
+    // Once an operator seals nodes that were already sealed for lack of a keyfile, the keyfile alone no longer unseals
+    // them.
     for id in &ids {
         hide_keyfile(&cluster, *id);
     }
@@ -230,7 +232,7 @@ async fn neither_a_node_nor_a_command_leaves_a_core() {
         anyhow::Ok(core.split_ascii_whitespace().skip(4).take(2).eq(["0", "0"]))
     };
     assert!(leaves_none(cluster.node(1).unwrap().pid).unwrap());
-    // The command waits for a policy.
+    // The command blocks while it waits for a policy on stdin.
     let mut command = cluster.conclave(["policy", "lint"]).command().stdin(Stdio::piped()).spawn().unwrap();
     let hardened = until("a command to forbid cores", PATIENCE, || Ok(leaves_none(command.id())?.then_some(())));
     command.kill().unwrap();
@@ -238,7 +240,7 @@ async fn neither_a_node_nor_a_command_leaves_a_core() {
     hardened.unwrap();
 }
 
-/// Reads without a pause until it is dropped; every answer must be the value.
+/// Reads in a tight loop until stopped. Every response must contain the correct value.
 pub(crate) struct Reader {
     stop: Arc<AtomicBool>,
     reads: Arc<AtomicU64>,
@@ -284,12 +286,12 @@ async fn barrier_and_root_rotate_while_leaders_die_and_everything_stays_readable
             let program = cluster.conclave(["operator", command, "--output", "json"]);
             move || program.run().unwrap()
         });
-        // At whatever step it is.
+        // Kill the leader at an arbitrary step.
         cluster.kill_9(&[leader]).unwrap();
         let finished = changing.join().unwrap();
         cluster.restart(leader).unwrap();
         cluster.settled().await.unwrap();
-        // If the node that was asked has died, the operator asks again.
+        // Retry, as an operator would, if the node that handled the command was killed.
         let changed = match finished.code {
             Some(0) => serde_json::from_str(&finished.stdout).unwrap(),
             _ => conclave(&cluster, &["operator", command]),
@@ -307,7 +309,8 @@ async fn barrier_and_root_rotate_while_leaders_die_and_everything_stays_readable
         Ok(keyrings.windows(2).all(|pair| pair[0] == pair[1]).then_some(()))
     })
     .unwrap();
-    // A node that needs a snapshot gets the newest term, which the checkpoint that is sent does not know of.
+    // A node that needs a snapshot also receives the newest barrier key term, which the transferred checkpoint
+    // predates.
     let leader = cluster.leader(None).await.unwrap();
     let away = *ids.iter().find(|id| **id != leader).unwrap();
     cluster.kill_9(&[away]).unwrap();
@@ -319,7 +322,7 @@ async fn barrier_and_root_rotate_while_leaders_die_and_everything_stays_readable
     cluster.settled().await.unwrap();
     until("a snapshot", PATIENCE, || Ok(fs::read_to_string(&log)?.contains("snapshot received").then_some(())))
         .unwrap();
-    // Data under the new term opens at a start, and all nodes have one state.
+    // Data encrypted under the new barrier key term is readable after a restart, and all nodes agree.
     cluster.conclave(["secret", "create", "seal/two"]).stdin("two").run().unwrap().success().unwrap();
     conclave(&cluster, &["cluster", "snapshot"]);
     restart(&cluster, &ids);

@@ -1,8 +1,9 @@
-//! Peer unseal: a node without a provider gets the terms of its peers where that is on, and from nobody else.
+//! With peer unseal enabled, a node without a provider gets the barrier key terms from its peers, and from no one else.
 
 use super::*;
 
-/// Waits until each node has written down whom it may ask: that takes a node some time after it has the members.
+/// Waits until each node has persisted the peers that it may ask, which happens some time after it learns the
+/// membership.
 fn until_peers_are_known(cluster: &Cluster) {
     let ids = cluster.ids().unwrap();
     until("the peers to be written down", PATIENCE, || {
@@ -16,7 +17,7 @@ fn until_peers_are_known(cluster: &Cluster) {
     .unwrap();
 }
 
-/// The records of transfers to that node, on all others.
+/// Counts the records of key transfers to node `to` on all other nodes.
 fn transfers_to(cluster: &Cluster, to: u64) -> usize {
     let others = cluster.nodes().unwrap().into_iter().filter(|node| node.id != to);
     let records = others.map(|node| fs::read_to_string(node.data_dir.join("terms-given.jsonl")).unwrap_or_default());
@@ -36,7 +37,7 @@ async fn a_node_without_a_provider_is_unsealed_by_its_peers() {
     reads(&cluster, 3).await;
     assert!(transfers_to(&cluster, 3) > 0);
 
-    // All at once: nobody has the terms, until one provider answers on enough nodes.
+    // After a full restart, no node has the barrier key terms until a provider is available on enough nodes.
     hide_keyfile(&cluster, 1);
     hide_keyfile(&cluster, 2);
     restart(&cluster, &ids);
@@ -68,7 +69,7 @@ async fn without_peer_unseal_a_node_waits_sealed_and_says_so() {
     show_keyfile(&cluster, 3);
     reads(&cluster, 3).await;
 
-    // An operator's seal holds for a node that was sealed already, whatever is at hand later.
+    // An operator's seal also applies to a node that was already sealed, whichever providers become available later.
     hide_keyfile(&cluster, 3);
     restart(&cluster, &[3]);
     until_sealed(&cluster, &[3]);

@@ -1,4 +1,5 @@
-//! Each provider that needs no module, from `operator init` on: all nodes restart, and what was written is read.
+//! Tests each key provider that needs no PKCS#11 module, starting from `operator init`: data stays readable after all
+//! nodes restart.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -11,16 +12,16 @@ use testkit::process::Finished;
 use super::*;
 use crate::support::manual_cluster::ByHand;
 
-/// The least that Argon2id may cost: these tests try passphrases a dozen times.
+/// The minimum Argon2id memory cost, because these tests try passphrases a dozen times.
 const MEMORY: [&str; 2] = ["--passphrase-memory-mib", "64"];
 const PASSPHRASE: &str = "correct horse battery staple";
 const OTHER_PASSPHRASE: &str = "tr0ub4dor and three more";
 
-/// A cluster of three nodes with a secret, made by hand, whose nodes an operator unseals.
+/// Creates a three-node cluster with one secret, which an operator has to unseal.
 fn attended(arguments: &[&str], lines: &str, unseal: impl Fn(&ByHand, &Value)) -> (ByHand, Value) {
     let (mut cluster, made) = ByHand::init(arguments, lines);
     cluster.issue(&[]);
-    // What an operator has to give at each start is no mistake of a configuration.
+    // Needing operator input at each start is not a configuration error.
     cluster.server(2, &["--check"]).run().unwrap().success().unwrap();
     let ids = cluster.ids();
     cluster.start(&ids);
@@ -104,19 +105,19 @@ fn a_passphrase_opens_a_cluster_and_another_one_takes_its_place() {
     let added = operator(&add, &[PASSPHRASE, OTHER_PASSPHRASE]).json().unwrap();
     assert_eq!(provider_ids(&added, "passphrase").len(), 2, "{added}");
 
-    // Either opens, wherever its wrap stands.
+    // Either passphrase works, regardless of the position of its wrapped key.
     for (passphrase, opens) in [(PASSPHRASE, [true, false]), (OTHER_PASSPHRASE, [false, true])] {
         let reports = operator(&["provider", "verify", "--with-passphrase"], &[passphrase]).json().unwrap();
         let told: Vec<bool> =
             reports["providers"].as_array().unwrap().iter().map(|report| report["opens"] == true).collect();
         assert_eq!(told, opens, "{reports}");
     }
-    // Both have to be there, in whatever order.
+    // Both passphrases are required, in any order.
     let rotate = ["rotate-root", "--with-passphrase", "--with-passphrase"];
     refused(&operator(&rotate[..2], &[PASSPHRASE]), "wrong passphrase");
     operator(&rotate, &[OTHER_PASSPHRASE, PASSPHRASE]).success().unwrap();
 
-    // The old one goes only once one that stays was shown to open.
+    // The old provider can only be removed once a remaining one has been verified.
     let remove = ["provider", "remove", &old, "--with-passphrase"];
     refused(&operator(&remove, &[PASSPHRASE]), "no provider that would be left was shown to open the root key");
     operator(&remove, &[OTHER_PASSPHRASE]).success().unwrap();
@@ -132,7 +133,7 @@ fn a_passphrase_opens_a_cluster_and_another_one_takes_its_place() {
     serves(&cluster);
 }
 
-/// A share as a forger would write it: set, numbers and checksum right, the share itself not.
+/// Forges a share with a valid set ID, numbers and checksum, but wrong share data.
 fn forged(share: &str) -> String {
     const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
     let digits = share.bytes().skip("CKS".len()).filter(|byte| *byte != b'-');
@@ -175,7 +176,7 @@ fn three_shares_of_five_open_a_cluster_and_wrong_ones_are_named() {
     refused(&give(&[&forged(&shares[2])]), "share 3 is not the one that was dealt");
     let (_, stranger) = ByHand::init(&arguments, "");
     refused(&give(&[&texts(&stranger["shares"])[3]]), "and the keyring has no such set");
-    // None of them has taken the place of a right one, nor used one up.
+    // None of the bad shares displaced or consumed a valid one.
     let two = give(&[&shares[2], &shares[0]]);
     refused(&two, "2 of 3 shares given");
     cluster.until_sealed(&ids);
@@ -184,7 +185,7 @@ fn three_shares_of_five_open_a_cluster_and_wrong_ones_are_named() {
     give(&[&shares[4]]).success().unwrap();
     serves(&cluster);
 
-    // On a node that is not sealed they are named too.
+    // An unsealed node identifies bad shares too.
     let verify = |shares: &[&str]| {
         let line = ["operator", "provider", "verify", "--with-shares"];
         cluster.conclave(line).stdin(shares.join("\n") + "\n").run().unwrap()
@@ -196,7 +197,7 @@ fn three_shares_of_five_open_a_cluster_and_wrong_ones_are_named() {
     verify(&[&shares[4], &shares[1], &shares[2]]).success().unwrap();
 }
 
-/// `operator rekey` with new shares: they are typed in again as they are shown, from the given one on.
+/// Runs `operator rekey`, and confirms the new shares in the range `typed` by entering them again.
 fn rekey(cluster: &ByHand, with: &str, first_line: &str, typed: std::ops::Range<usize>) -> (Finished, Vec<String>) {
     let program = cluster.conclave(["operator", "rekey", "--shares", "5", "--threshold", "3", with, "--replaces"]);
     let list = cluster.conclave(["operator", "provider", "list", "--output", "json"]).run().unwrap().json().unwrap();
@@ -235,7 +236,7 @@ fn new_shares_take_the_place_of_a_passphrase_once_they_were_typed_in() {
     serves(&cluster);
     let ids = cluster.ids();
 
-    // Given up in the middle: both are good.
+    // After an interrupted rekey, both the passphrase and the new shares are valid.
     let (given_up, first) = rekey(&cluster, "--with-passphrase", PASSPHRASE, 0..2);
     refused(&given_up, "the new shares were not typed in");
     let verify = |with: &str, lines: &str| {
@@ -255,7 +256,7 @@ fn new_shares_take_the_place_of_a_passphrase_once_they_were_typed_in() {
     serves(&cluster);
 }
 
-/// Migration is to add and to remove, on the cluster as it runs.
+/// A migration adds the new provider and removes the old one, without downtime.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_live_cluster_goes_from_one_provider_to_the_next_and_back() {
@@ -307,7 +308,7 @@ async fn a_live_cluster_goes_from_one_provider_to_the_next_and_back() {
         reads(&cluster, *id).await;
     }
 
-    // shares -> the keyfile, which is still beside the configuration
+    // shares -> keyfile, which is still next to the configuration
     operator(&["provider", "add", "keyfile", "--with-shares"], &two).success().unwrap();
     let reports = operator(&["provider", "verify", "--with-shares"], &two).json().unwrap();
     assert!(reports["providers"].as_array().unwrap().iter().all(|report| report["opens"] == true), "{reports}");

@@ -1,4 +1,4 @@
-//! A sealed node knows the certificates of root that the cluster had last, and no others.
+//! A sealed node accepts only the root certificates that were most recently bound in the cluster.
 
 use proto::cluster::v1::SealRequest;
 use rustix::process::Signal;
@@ -9,20 +9,20 @@ use super::*;
 
 const SECOND: &str = "spiffe://corp/second-root";
 
-/// Ends a node as an operator does.
+/// Stops a node gracefully.
 fn stop(cluster: &Cluster, id: u64) {
     let pid = cluster.node(id).unwrap().pid;
     signal(pid, Signal::TERM);
     until(&format!("the end of node {id}"), PATIENCE, || Ok((!is_alive(pid)).then_some(()))).unwrap();
 }
 
-/// Has a node start without its keyfile.
+/// Starts a node without its keyfile.
 fn start_sealed(cluster: &Cluster, id: u64) {
     hide_keyfile(cluster, id);
     cluster.restart(id).unwrap();
 }
 
-/// Returns whether a sealed node takes a client for root: it shows the providers to no other client.
+/// Returns whether a sealed node treats the client as root. Only root can see the providers.
 async fn is_root(channel: Channel) -> bool {
     let status = SealClient::new(channel).seal_status(SealStatusRequest {}).await.unwrap().into_inner();
     assert!(status.sealed, "{status:?}");
@@ -40,7 +40,7 @@ async fn a_certificate_that_was_unbound_is_no_root_of_a_sealed_node_and_its_succ
     let old = async |id| is_root(cluster.channel(id).unwrap()).await;
     let new = async |id| is_root(cluster.channel_by(id, SECOND).unwrap()).await;
 
-    // Data of a version that did not write the certificates down: the first one counts.
+    // With data from a version that did not persist the root certificates, the original one is accepted.
     stop(&cluster, away);
     let files = fs::read_dir(cluster.node(away).unwrap().data_dir).unwrap().map(|entry| entry.unwrap().path());
     let noted: Vec<PathBuf> = files.filter(|path| path.to_string_lossy().contains("root-certificates")).collect();
@@ -50,7 +50,7 @@ async fn a_certificate_that_was_unbound_is_no_root_of_a_sealed_node_and_its_succ
     stop(&cluster, away);
     show_keyfile(&cluster, away);
 
-    // One node is away while the certificates change.
+    // One node is down while the certificates change.
     let bindings = cluster.conclave(["iam", "list-certificate-bindings"]).run().unwrap().json().unwrap();
     let first = bindings["Bindings"][0]["CertificateUri"].as_str().unwrap().to_owned();
     conclave(&cluster, &["iam", "bind-certificate", "--certificate-uri", SECOND]);
@@ -60,14 +60,15 @@ async fn a_certificate_that_was_unbound_is_no_root_of_a_sealed_node_and_its_succ
     start_sealed(&cluster, sealed);
     assert!(!old(sealed).await && new(sealed).await);
 
-    // The node catches up, and then knows the certificates too.
+    // The node learns the new certificates when it catches up.
     cluster.restart(away).unwrap();
     reads(&cluster, away).await;
     stop(&cluster, away);
     start_sealed(&cluster, away);
     assert!(!old(away).await && new(away).await);
 
-    // Only the new certificate can keep a sealed node sealed, and open it again by its keyfile, over restarts.
+    // Only the new certificate can apply an operator's seal to a sealed node and unseal it with its keyfile, including
+    // across restarts.
     let seal = |channel| async move { SealClient::new(channel).seal(SealRequest {}).await.map(drop) };
     let refused = seal(cluster.channel(sealed).unwrap()).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied, "{refused:?}");

@@ -1,25 +1,25 @@
-//! The package for Debian: equal programs make equal packages, and a clean Debian takes it, upgrades it under a running
-//! node, and gives it up without the node's data.
+//! Tests the Debian package: builds are reproducible, and a clean Debian system can install it, upgrade it under a
+//! running node, and remove it without losing the node's data.
 
 use std::fs;
 use std::path::Path;
 
 use testkit::{Program, Provision, free_ports, tool};
 
-/// The commands that are run there.
+/// The script that runs in the chroot.
 const LIFE: &str = include_str!("lifecycle.sh");
 
-/// Packs a program into a new folder. The date is that of its sources, in seconds since the epoch.
+/// Packages a binary into a new directory. `date` is the source timestamp, in seconds since the Unix epoch.
 fn pack(program: &Path, date: &str, out: &Path) {
     let xtask = Provision::from_environment().unwrap().beside_binary("xtask").unwrap();
     let dist =
         Program::new(xtask, Path::new("/")).args(["dist", "--binary"]).args([program]).args(["--out"]).args([out]);
-    // Compression takes a minute, and these packages stay on this machine.
+    // Skip compression, which takes a minute, since these packages are never shipped.
     let dist = dist.envs([("SOURCE_DATE_EPOCH", date), ("DPKG_DEB_COMPRESSOR_TYPE", "none")]);
     dist.run().unwrap().success().unwrap();
 }
 
-/// `.cargo/config.toml` asks rustc for partial RELRO, and the linker for the rest of it.
+/// `.cargo/config.toml` requests partial RELRO from rustc and the rest from the linker.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
 fn the_programs_table_of_addresses_is_read_only() {
@@ -35,7 +35,7 @@ fn equal_programs_make_equal_packages() {
     let folder = tempfile::tempdir().unwrap();
     let sums = |name: &str| {
         let out = folder.path().join(name);
-        // A small program, which also succeeds when it is asked for completions.
+        // A small binary that also succeeds when asked for completions.
         pack(Path::new("/bin/true"), "1700000000", &out);
         fs::read_to_string(out.join("SHA256SUMS")).unwrap()
     };
@@ -48,7 +48,7 @@ fn equal_programs_make_equal_packages() {
 #[test]
 fn a_clean_debian_takes_the_package_and_keeps_the_data_without_it() {
     let debian = tool("debian").unwrap();
-    // Beside the original, where devices may be.
+    // Copy to the same file system as the original, which allows device nodes.
     let folder = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();
     let root = folder.path().join("root");
     Program::new("/bin/cp", folder.path()).args(["--archive"]).args([&debian, &root]).run().unwrap().success().unwrap();
@@ -59,7 +59,7 @@ fn a_clean_debian_takes_the_package_and_keeps_the_data_without_it() {
     }
 
     let port = free_ports(2).unwrap();
-    // All that the commands start ends with them.
+    // The PID namespace ensures that no process outlives the script.
     let life = Program::new("/usr/bin/unshare", Path::new("/"))
         .args(["--pid", "--fork", "--kill-child", "--mount-proc"])
         .args([format!("--root={}", root.display())])

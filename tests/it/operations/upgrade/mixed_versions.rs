@@ -1,4 +1,4 @@
-//! Changes of secrets, users and keys on a cluster whose nodes run two releases.
+//! Modifies secrets, users and keys on a mixed-version cluster.
 
 use anyhow::Result;
 use serde_json::json;
@@ -13,7 +13,7 @@ const POLICY: &str = r#"{"Version":"2012-10-17","Statement":
 const RESOURCE_POLICY: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow",
     "Principal":{"AWS":"arn:aws:iam::123456789012:root"},"Action":"secretsmanager:DescribeSecret","Resource":"*"}}"#;
 
-/// Makes all kinds of changes through each node in turn, and demands one digest on all nodes afterwards.
+/// Makes every kind of change through each node in turn, then checks that all nodes have the same digest.
 pub(super) async fn leave_equal_states(cluster: &Cluster, prefix: &str) -> Result<()> {
     let mut callers = Vec::new();
     for id in cluster.ids()? {

@@ -1,4 +1,4 @@
-//! Nodes are upgraded one after the other and can go back, while clients read and write.
+//! Nodes can be upgraded and downgraded one at a time while clients read and write.
 #![expect(clippy::print_stdout, reason = "the counts of a run stand in its output")]
 
 mod mixed_versions;
@@ -18,22 +18,21 @@ use tokio::task::JoinSet;
 use crate::operations::startup_checks::files;
 use crate::support::load::{Load, read_all};
 
-/// The program of the release before; `cargo xtask previous` builds it.
+/// Points to the binary of the previous release, which `cargo xtask previous` builds.
 const PREVIOUS: &str = "CONCLAVE_PREVIOUS";
 const WRITERS: usize = 8;
 const READERS: usize = 2;
-/// Acknowledged writes that are demanded after each step.
+/// The number of acknowledged writes required after each step.
 const PROGRESS: u64 = 50;
 /// Leaders that are killed while the level rises.
 const RISES: u32 = 2;
-/// The moment of the kill moves on by this from rise to rise.
+/// The amount by which the kill is delayed further in each round.
 const LATER: Duration = Duration::from_millis(15);
-/// Pause of a reader between two reads.
 const READ_PAUSE: Duration = Duration::from_millis(10);
 const NAME: &str = "upgrade/read";
 const VALUE: &str = "always the same";
 
-/// A release that nodes run.
+/// A binary and settings that represent one release.
 #[derive(Clone, Copy)]
 struct Release<'a> {
     binary: &'a Path,
@@ -41,7 +40,7 @@ struct Release<'a> {
 }
 
 impl Release<'_> {
-    /// Stops a node and starts it with this release.
+    /// Restarts a node with this release.
     async fn replace(self, cluster: &Cluster, id: u64) {
         stop(cluster, id);
         self.start(cluster, id);
@@ -58,7 +57,7 @@ impl Release<'_> {
         cluster.program(self.binary).args(["cluster", "upgrade", command]).run().unwrap()
     }
 
-    /// Demands that this release refuses the data of a node, says so, and changes nothing.
+    /// Asserts that this release rejects a node's data with an error containing `words`, and changes nothing.
     fn must_not_start(self, cluster: &Cluster, id: u64, words: &str) {
         stop(cluster, id);
         let (data, config) =
@@ -79,7 +78,7 @@ fn stop(cluster: &Cluster, id: u64) {
     until(&format!("the end of node {id}"), PATIENCE, || Ok((!is_alive(pid)).then_some(()))).unwrap();
 }
 
-/// Clients that write and read until they are stopped.
+/// Clients that write and read until stopped.
 struct Clients {
     load: Load,
     readers: JoinSet<u64>,
@@ -111,7 +110,7 @@ impl Clients {
         self.load.progress(PROGRESS).await.unwrap();
     }
 
-    /// Ends them. No read has failed, all acknowledged writes are there, and the nodes agree.
+    /// Stops the clients, and asserts that no read failed, no acknowledged write was lost, and the nodes agree.
     async fn end(mut self, cluster: &Cluster) {
         self.stop.store(true, Ordering::Relaxed);
         while let Some(reads) = self.readers.join_next().await {
@@ -125,7 +124,7 @@ impl Clients {
     }
 }
 
-/// Demands that every node has this level, in its state and in its files.
+/// Asserts that every node is at cluster version `level`, both in its state and in its files.
 async fn all_have(cluster: &Cluster, level: u32) {
     for id in cluster.ids().unwrap() {
         let status = cluster.client_at(id).unwrap().upgrade_status().await.unwrap();
@@ -134,7 +133,8 @@ async fn all_have(cluster: &Cluster, level: u32) {
     }
 }
 
-/// Kills the leader while the level rises. Whatever came of that, the level rises afterwards, on all nodes.
+/// Kills the leader while the cluster version is being raised. Whatever the outcome, raising it must then succeed on
+/// all nodes.
 async fn rise_without_a_leader(cluster: &Cluster, new: Release<'_>, round: u32) {
     let (leader, client) = (cluster.leader(None).await.unwrap(), cluster.client().unwrap());
     let asking = client.clone();
@@ -148,7 +148,7 @@ async fn rise_without_a_leader(cluster: &Cluster, new: Release<'_>, round: u32) 
     all_have(cluster, Level::NEWEST.0).await;
 }
 
-/// Downgrades the cluster from the newest level, one level at a time.
+/// Downgrades the cluster from the newest version to `level`, one version at a time.
 async fn revert_to(cluster: &Cluster, new: Release<'_>, level: u32) {
     for lower in (level..Level::NEWEST.0).rev() {
         new.upgrade(cluster, "revert").success().unwrap();
@@ -168,7 +168,8 @@ async fn rolling_upgrade_and_rollback_from_the_previous_level() {
     upgrade_and_roll_back(Level::NEWEST.0 - 1).await;
 }
 
-/// Upgrades a cluster node by node and rolls it back, under load. This build plays the old release, limited to `level`.
+/// Upgrades a cluster node by node and rolls it back, under load. This build, capped at `level`, acts as the old
+/// release.
 async fn upgrade_and_roll_back(level: u32) {
     let max_level = level.to_string();
     let limited = [("CONCLAVE_MAX_LEVEL", max_level.as_str())];
@@ -181,7 +182,7 @@ async fn upgrade_and_roll_back(level: u32) {
     new.replace(&cluster, ids[0]).await;
     mixed_versions::leave_equal_states(&cluster, "mixed").await.unwrap();
 
-    // Up, back, and up again.
+    // Upgrade, downgrade and upgrade again.
     let clients = Clients::start(&cluster).await;
     for (release, id) in [(new, ids[1]), (old, ids[0]), (new, ids[0])] {
         release.replace(&cluster, id).await;

@@ -49,7 +49,7 @@ impl Case {
     }
 }
 
-/// Derivation chains that end in `kind`. Together they cover each of its sources.
+/// Returns derivation chains that end in `kind`. Together they cover each of its sources.
 fn chains(kind: CredentialKind) -> Vec<Vec<CredentialKind>> {
     if kind.is_stored() {
         return vec![vec![kind]];
@@ -66,7 +66,7 @@ fn chains(kind: CredentialKind) -> Vec<Vec<CredentialKind>> {
     found
 }
 
-/// Each chain without a revocation, and with every revocation that affects one of its credentials.
+/// Returns each chain without a revocation, and with every revocation that affects one of its credentials.
 fn matrix() -> Vec<(Option<Revocation>, Vec<CredentialKind>)> {
     let mut matrix = Vec::new();
     for chain in CredentialKind::ALL.iter().flat_map(|kind| chains(*kind)) {
@@ -141,7 +141,7 @@ async fn revoked_credentials_stay_rejected_everywhere() {
     check_all(&cases, &nodes, "after level 1", |case| case.is_revoked().then_some(false)).await;
     cluster.terminate().unwrap();
 
-    // The newer backup knows of the revocations. Without it, only `--revoke-credentials` helps.
+    // The newer backup contains the revocations. Without it, only `--revoke-credentials` keeps the credentials revoked.
     for (file, options) in [(&first, &[][..]), (&first_alone, &["--revoke-credentials"][..])] {
         let mut restored = Restored::new(&cluster);
         let restore = restored.restore(file, &restored.keyfile()).args(["--bind", "127.0.0.1"]).args(options);
@@ -193,7 +193,8 @@ async fn dropped_server_ca_is_not_trusted() {
         run(&cluster, "secret list");
     }
 
-    // A restored node serves clients that have the new file. It accepts theirs with that file as its client CA.
+    // A restored node serves clients that have the new file, and accepts their certificates with that file as its
+    // client CA.
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
     let file = backup(&cluster, place.path());
     cluster.terminate().unwrap();

@@ -29,12 +29,12 @@ pub(super) struct Device {
 }
 
 impl Device {
-    /// The current 30-second step.
+    /// Returns the current 30-second TOTP step.
     pub(super) fn step() -> u64 {
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() / 30
     }
 
-    /// The RFC 6238 code of a step.
+    /// Computes the RFC 6238 code for a step.
     pub(super) fn code_at(&self, step: u64) -> String {
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, &self.seed), &step.to_be_bytes());
         let offset = usize::from(tag.as_ref()[19] & 15);
@@ -42,7 +42,7 @@ impl Device {
         format!("{:06}", (number & 0x7fff_ffff) % 1_000_000)
     }
 
-    /// A code that enabling the device has not used up.
+    /// Returns a code that was not used up by enabling the device.
     pub(super) fn code(&self) -> String {
         self.code_at(Self::step() + 1)
     }
@@ -70,7 +70,7 @@ pub(super) struct Node {
     pub(super) address: String,
     console: String,
     ca: String,
-    /// Signs as root of the first account.
+    /// Signs as the root user of the first account.
     pub(super) signed: SignedClient,
 }
 
@@ -123,7 +123,7 @@ impl Node {
         }
     }
 
-    /// A gRPC client that authenticates with a key or a certificate.
+    /// Builds a gRPC client that authenticates with an access key or a certificate.
     pub(super) fn client(&self, credential: &Credential) -> Client {
         let builder = Client::builder().endpoints([&*self.address]).ca_pem(&self.ca).deadline(PATIENCE);
         let builder = match credential {

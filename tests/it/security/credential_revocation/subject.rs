@@ -26,7 +26,7 @@ const FIRST_ACCOUNT: &str = "123456789012";
 const PASSWORD: &str = "correct horse";
 const AUDIENCE: &str = "sts.amazonaws.com";
 
-/// A user, a role and an identity provider with one name, as far as the case needs them.
+/// A user, a role and an identity provider that share one name. Only those that the case needs are created.
 pub(super) struct Subject {
     name: String,
     account: String,

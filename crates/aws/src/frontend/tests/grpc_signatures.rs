@@ -1,4 +1,4 @@
-//! Calls over gRPC that bring a signature.
+//! Tests of gRPC calls signed with SigV4.
 
 use axum::Router;
 use http::header::HeaderValue;
@@ -15,7 +15,7 @@ fn call() -> Draft {
     Draft { method: "POST", target: PATH.to_owned(), headers, body: b"\0\0\0\0\x02\x0a\0".to_vec() }
 }
 
-/// The signature and the body that a front behind the check is given.
+/// Returns the signature and body that the inner handler receives.
 async fn carried(head: Parts, body: &[u8]) -> (Option<CallSignature>, Bytes) {
     let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
     let front = Router::new().fallback(move |request: Request| async move {
@@ -59,7 +59,7 @@ async fn a_signature_covers_the_call_and_is_for_calls_only() {
     added.headers.insert("conclave-region", HeaderValue::from_static("eu-west-1"));
     assert_eq!(refusal(added, body).await, ErrorCode::InvalidSignature);
 
-    // The body is part of what the secret has signed.
+    // The signature covers the body.
     let (signature, _) = carried(call.signed("us-east-1", "conclave"), b"\0\0\0\0\x02\x0a\x01").await;
     let refused = signature.unwrap().0.unwrap().verify(Some((SECRET.as_bytes(), 1))).unwrap_err();
     assert_eq!(refused.code, ErrorCode::InvalidSignature);

@@ -1,4 +1,4 @@
-//! The Query protocol, end to end over a scripted service.
+//! End-to-end tests of the Query protocol against a scripted service.
 
 use service::api::iam::{
     AccessKeyMetadata, CreateAccessKeyInput, CreateAccessKeyOutput, CreateUserInput, CreateUserOutput, DeleteUserInput,
@@ -11,7 +11,7 @@ use super::*;
 
 const FORM: &str = "application/x-www-form-urlencoded; charset=utf-8";
 
-/// Answers of the script to operations of IAM.
+/// Returns the scripted responses to IAM operations.
 pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     if let Some(input) = input.downcast_ref::<CreateUserInput>() {
         let tags = input.tags.clone().unwrap_or_default();
@@ -83,7 +83,7 @@ fn signed_for(draft: &Draft, region: &str, service: &str) -> Request {
     Request::from_parts(draft.signed(region, service), Body::from(draft.body.clone()))
 }
 
-/// The answer without its request id, which is checked.
+/// Returns the response with its request ID checked and masked.
 async fn answer(script: Script, request: Request) -> (StatusCode, String) {
     let (head, body) = handler_of(script).oneshot(request).await.unwrap().into_parts();
     assert_eq!(head.headers[CONTENT_TYPE], "text/xml");
@@ -94,7 +94,7 @@ async fn answer(script: Script, request: Request) -> (StatusCode, String) {
     (head.status, body.replace(id, "ID"))
 }
 
-/// The script's answer to this form, signed as it should be.
+/// Returns the scripted response to this form, correctly signed.
 async fn body(script: Script, draft: Draft) -> (StatusCode, String) {
     answer(script, signed(&draft)).await
 }

@@ -1,4 +1,4 @@
-//! The front over a service that knows one access key and answers from a script.
+//! Tests of the AWS frontend against a scripted service that knows one access key.
 
 use std::any::Any;
 use std::io;
@@ -46,7 +46,7 @@ use crate::sigv4::aws_signer::{ACCESS_KEY, Draft, NOW, SECRET};
 const ARN: &str = "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-a1B2c3";
 const VERSION: &str = "6c155336-210f-43ee-9d2d-57a29a32e31c";
 
-/// Operation and error of a request that came to no use case.
+/// The operation and error of a request that was rejected before reaching a use case.
 type TurnedAwayCall = (Option<&'static str>, ErrorCode);
 
 #[derive(Clone)]
@@ -57,13 +57,13 @@ struct Script {
     fails: Option<ApiError>,
     intake: Intake,
     nameless_is_throttled: bool,
-    /// Action of the request that cannot be decoded.
+    /// The expected action of a request that cannot be decoded.
     refuses: Action,
-    /// The region that every request is asked in.
+    /// The expected region of every request.
     asked_in: &'static str,
-    /// Requests that came to the service decoded, or were tried to decode.
+    /// Number of requests for which decoding was attempted.
     decoded: Arc<AtomicUsize>,
-    /// Requests that did not come so far, by their operations and errors.
+    /// Requests that were rejected before decoding.
     turned_away: Arc<Mutex<Vec<TurnedAwayCall>>>,
 }
 
@@ -172,7 +172,7 @@ impl UseCases for Script {
     }
 }
 
-/// The script's data are as old as they may be.
+/// Returns the requested maximum age, which the script reports as the age of its data.
 fn asked_age(caller: &Caller) -> Option<Duration> {
     match caller.consistency.as_deref()?.parse() {
         Ok(Consistency::Stale { max_age }) => max_age,
@@ -180,7 +180,7 @@ fn asked_age(caller: &Caller) -> Option<Duration> {
     }
 }
 
-/// Answers of the script; every input names the secret in its first text.
+/// Returns the scripted response. Every input must name the secret in its first string field.
 fn scripted(input: &dyn Any) -> Box<dyn Output> {
     let named = |text: &Option<String>| assert_eq!(text.as_deref(), Some("prod/db"));
     if let Some(input) = input.downcast_ref::<CreateSecretInput>() {
@@ -252,7 +252,7 @@ fn scripted(input: &dyn Any) -> Box<dyn Output> {
     }
 }
 
-/// A response, read to its end.
+/// A fully read response.
 #[derive(Debug)]
 struct Got {
     status: StatusCode,
@@ -261,7 +261,7 @@ struct Got {
 }
 
 impl Got {
-    /// The code and the message of an error, with what every error must have.
+    /// Returns an error's code and message, after checking the parts that every error must have.
     fn error(&self) -> (&str, String) {
         let json: serde_json::Value = serde_json::from_str(&self.body).unwrap();
         let code = self.headers["x-amzn-errortype"].to_str().unwrap();
@@ -304,7 +304,7 @@ async fn a_body_that_is_not_small_is_decoded_only_for_whoever_has_signed_it() {
         (body(2_000), false, 0),
         (body(300_000), false, 0),
         (malformed, false, 0),
-        // A small body stays small.
+        // A small body is cheap to decode.
         (body(2), false, 1),
     ] {
         let script = Script { knows_key, ..Script::new() };
@@ -327,7 +327,7 @@ async fn requests_that_come_to_no_operation_are_recorded_with_what_they_name() {
     let expected =
         [(None, ErrorCode::UnknownOperation), (Some("GetSecretValue"), ErrorCode::MissingAuthenticationToken)];
     assert_eq!(*script.turned_away.lock().unwrap(), expected);
-    // A request that comes to the service is recorded there.
+    // A request that reaches the service is audited there.
     send(script.clone(), signed(&operation("DescribeSecret", r#"{"SecretId":"prod/db"}"#))).await;
     assert_eq!(script.turned_away.lock().unwrap().len(), 2);
 }

@@ -1,4 +1,4 @@
-//! Replication, over this front.
+//! Tests of the secret replication operations over the AWS API.
 
 use service::api::{
     AssociateCrossAccountReplicaInput, DisassociateCrossAccountReplicaInput, RemoveRegionsFromReplicationInput,
@@ -9,7 +9,7 @@ use service::api::{
 use super::*;
 
 const OTHER_ACCOUNT: &str = "arn:aws:secretsmanager:us-east-1:210987654321:secret:s-a1b2c3";
-/// [`statuses`] as they stand in an answer.
+/// [`statuses`] as they appear in a response.
 const STATUSES: &str = r#""ReplicationStatus":[{"Region":"eu-west-1","KmsKeyId":"alias/aws/secretsmanager","Status":"InSync","StatusMessage":"Replication succeeded","LastAccessedDate":1727136000},{"Region":"us-west-2","KmsKeyId":"k","Status":"Failed","StatusMessage":"It is taken."}]"#;
 
 fn statuses() -> Vec<ReplicationStatusDescription> {
@@ -27,7 +27,7 @@ fn statuses() -> Vec<ReplicationStatusDescription> {
     ]
 }
 
-/// Answers of the script to these inputs; `None` to others.
+/// Returns the scripted response to this module's inputs, or `None` for any other.
 pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     let named = |text: &Option<String>| assert_eq!(text.as_deref(), Some("prod/db"));
     Some(if let Some(input) = input.downcast_ref::<ReplicateSecretToRegionsInput>() {

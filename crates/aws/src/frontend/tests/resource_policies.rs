@@ -1,4 +1,4 @@
-//! The operations on policies of secrets, over this front.
+//! Tests of the resource policy operations over the AWS API.
 
 use service::api::{
     GetResourcePolicyOutput, ListResourcePoliciesOutput, PolicyFinding, ResourcePolicyOutput,
@@ -9,7 +9,7 @@ use super::*;
 
 const POLICY: &str = "{ \"Statement\": [] }";
 
-/// Answers of the script to these inputs; `None` to others.
+/// Returns the scripted response to this module's inputs, or `None` for any other.
 pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     let named = |text: &Option<String>| assert_eq!(text.as_deref(), Some("prod/db"));
     let policy = |text: &Option<String>| assert_eq!(text.as_deref(), Some(POLICY));

@@ -1,4 +1,4 @@
-//! Rotation, over this front.
+//! Tests of the rotation operations over the AWS API.
 
 use service::api::{RotationDescription, RotationOutput, RotationRulesDescription};
 
@@ -6,7 +6,7 @@ use super::*;
 
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:f";
 
-/// Answers of the script to these inputs; `None` to others.
+/// Returns the scripted response to this module's inputs, or `None` for any other.
 pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
     let named = |text: &Option<String>| assert_eq!(text.as_deref(), Some("prod/db"));
     Some(if let Some(input) = input.downcast_ref::<RotateSecretInput>() {

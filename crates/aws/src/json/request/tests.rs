@@ -1,4 +1,4 @@
-//! Requests that are read, and requests that are refused.
+//! Tests of decoding valid and invalid JSON requests.
 
 use api::secrets::{
     CreateSecretInput, DeleteResourcePolicyInput, DeleteSecretInput, DescribeSecretInput, GetRandomPasswordInput,
@@ -188,7 +188,7 @@ fn lists_are_bounded_before_anything_is_made_of_them() {
         let error = decode::<CreateSecretInput>(body.as_bytes()).err().unwrap();
         assert_eq!(error.code, ErrorCode::Validation);
     }
-    // A string is one entry, also with commas in it.
+    // A string is one entry, even if it contains commas.
     create(&format!(r#"{{"SecretString":"{}\",,"}}"#, ",".repeat(10_000)));
 }
 
@@ -217,7 +217,7 @@ fn requests_about_policies_are_read_member_by_member() {
         (list.secret_id.as_deref(), list.max_results, list.next_token.as_deref()),
         (Some("s"), Some(5), Some("t"))
     );
-    // A policy is a text that holds JSON, not JSON.
+    // A policy is a string containing JSON, not a JSON object.
     assert!(decode::<PutResourcePolicyInput>(br#"{"ResourcePolicy":{"Statement":[]}}"#).is_err());
 }
 

@@ -1,4 +1,4 @@
-//! Answers to the byte, as AWS writes them.
+//! Tests that JSON responses match AWS byte for byte.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! The measure of what one request may take: `cargo xtask bench budget`.
+//! Benchmarks the resources that a single request can consume: `cargo xtask bench budget`.
 //!
-//! `work` sends the most expensive requests that the limits allow to the leader of a cluster whose nodes have one
-//! thread, and asks for its health meanwhile. `memory` sends large requests with invented credentials, and measures how
-//! much a node grows. `tenants` measures the effect of one account on the alarms of another.
+//! `work` sends the most expensive requests that the limits allow to the leader of a cluster of single-threaded nodes,
+//! while polling its health check. `memory` sends large requests with invalid credentials and measures the node's
+//! memory growth. `tenants` measures the effect of one account on the alarms of another.
 
 mod tenants;
 mod workloads;
@@ -28,50 +28,49 @@ use crate::workloads::Workload;
 
 const NODES: usize = 3;
 const USER: &str = "costly";
-/// Between two questions for the health of a node.
+/// Interval between health checks.
 const PULSE: Duration = Duration::from_millis(5);
-/// Between two looks at the memory of a node.
+/// Interval between samples of a node's memory.
 const GLANCE: Duration = Duration::from_millis(5);
-/// The longest that a health check may take, and the most that a node may grow.
+/// Upper limits for health check latency and for a node's memory growth in bytes.
 const HEALTH_BAR: Duration = Duration::from_millis(200);
 const MEMORY_BAR: usize = 200_000_000;
 
-/// Measures the effect of the most expensive requests on other clients, and the memory that strangers can make a node
-/// hold.
+/// Measure the impact of expensive requests and the memory held for unauthenticated clients.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench budget")]
 struct Args {
-    /// The measurement to make; all if left out.
+    /// The benchmark to run (default: all).
     #[arg(value_enum)]
     what: Option<What>,
-    /// Expensive requests under way at once.
+    /// Number of concurrent expensive requests.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     costly: u16,
-    /// Expensive requests of each kind.
+    /// Number of expensive requests of each kind.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     requests: u16,
-    /// Secrets that the expensive requests look at.
+    /// Number of secrets that the expensive requests scan.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     secrets: u16,
-    /// Large requests at once.
+    /// Number of concurrent large unauthenticated requests.
     #[arg(long, default_value_t = 96, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     strangers: u16,
-    /// Duration of each workload of `tenants`.
+    /// Duration of each `tenants` workload, in seconds.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=240))]
     seconds: u16,
-    /// Run only these workloads of `tenants`.
+    /// Run only these `tenants` workloads.
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Workload>,
-    /// For a first figure: no more expensive requests than there are at once, and fewer alarms.
+    /// Get a quick estimate, with one round of expensive requests and fewer alarms.
     #[arg(long)]
     quick: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// The time of the processor.
+    /// CPU time.
     Work,
-    /// Memory.
+    /// Memory use.
     Memory,
     /// Isolation between tenants.
     Tenants,
@@ -160,7 +159,7 @@ async fn work(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// A user whose policy is costly.
+/// Creates a user whose policy is expensive to evaluate.
 async fn user(root: &SignedClient) -> Result<SignedClient> {
     let done = |answer: testkit::signed_client::Answer| {
         ensure!(answer.status.is_success(), "{}", answer.body);
@@ -222,7 +221,7 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
     ))
 }
 
-/// The leader and its term.
+/// Returns the current leader's ID and the Raft term on node `leader`.
 async fn leadership(cluster: &Cluster, leader: u64) -> Result<(u64, u64)> {
     let now = cluster.leader(None).await?;
     let nodes = cluster.status(None).await?.context("no node answers")?;
@@ -230,7 +229,7 @@ async fn leadership(cluster: &Cluster, leader: u64) -> Result<(u64, u64)> {
     Ok((now, facts.context("the leader does not answer")?.term))
 }
 
-/// A client that asks a node for its health, again and again.
+/// A background task that polls a node's health check.
 struct Pulse {
     stop: Arc<AtomicBool>,
     task: JoinHandle<Result<Vec<Duration>>>,
@@ -275,7 +274,7 @@ impl Pulse {
     }
 }
 
-/// A format of requests.
+/// The API that a request is sent to.
 #[derive(Clone, Copy, Debug)]
 enum Format {
     SecretsManager,
@@ -293,7 +292,7 @@ async fn memory(args: &Args) -> Result<()> {
     ))?;
     for has_quorum in [true, false] {
         for format in [Format::SecretsManager, Format::Kms, Format::Iam, Format::Sts, Format::Grpc] {
-            // Each format has a node of its own, since a process may keep memory that it once had.
+            // Use a fresh cluster for each API, because a process may retain freed memory.
             let grown = grown(format, has_quorum, args).await?;
             let quorum = if has_quorum { "with a quorum" } else { "without a quorum" };
             let verdict = if grown <= MEMORY_BAR { "" } else { "  BEYOND THE BAR" };
@@ -307,7 +306,7 @@ async fn memory(args: &Args) -> Result<()> {
     Ok(())
 }
 
-/// Bytes by which a node grows at most while strangers ask it.
+/// Returns a node's peak memory growth, in bytes, under unauthenticated requests.
 async fn grown(format: Format, has_quorum: bool, args: &Args) -> Result<usize> {
     let cluster = Cluster::start(NODES)?;
     cluster.settled().await?;
@@ -327,14 +326,14 @@ async fn grown(format: Format, has_quorum: bool, args: &Args) -> Result<usize> {
     let mut most = before;
     while !sent.is_empty() {
         most = most.max(resident(pid)?);
-        // The answers make no difference here; some requests find no room.
+        // The responses do not matter. Some requests are rejected for lack of capacity.
         while sent.try_join_next().is_some() {}
         tokio::time::sleep(GLANCE).await;
     }
     Ok(most - before)
 }
 
-/// A client with a large request and invented credentials.
+/// A client with a large request and invalid credentials.
 enum Stranger {
     Signed(Box<(SignedClient, Request<Bytes>)>),
     Certified(Box<SecretsClient<tonic::transport::Channel>>, Box<CreateSecretRequest>),
@@ -362,7 +361,7 @@ impl Stranger {
             Format::Sts => form(&invented.of_sts(), "AssumeRole", "2011-06-15"),
             Format::Grpc => {
                 let channel = cluster.channel_by(node, "spiffe://nobody/at-all")?;
-                // An entry of the list takes two bytes.
+                // Each empty tag takes two bytes on the wire.
                 let mut request = requests::create_secret("s", "token", "value");
                 request.tags = vec![proto::secrets::v1::Tag::default(); room / 2 - 100];
                 return Ok(Self::Certified(Box::new(SecretsClient::new(channel)), Box::new(request)));
@@ -383,7 +382,7 @@ impl Stranger {
     }
 }
 
-/// A form with as many parameters as there may be, and long ones.
+/// Builds a form with as many long parameters as the limits allow.
 fn form(client: &SignedClient, action: &str, version: &str) -> (SignedClient, Request<Bytes>) {
     let mut form = format!("Action={action}&Version={version}");
     let room = limits::REQUEST_BODY_BYTES / limits::FORM_PARAMETERS;

@@ -1,7 +1,7 @@
-//! Isolation between tenants: one account sends its most expensive requests, and the alarms of another are timed.
+//! Benchmarks tenant isolation: one account sends its most expensive requests while the alarms of another are timed.
 //!
-//! Each workload gets a new cluster. The leader must stay, `/healthz` of the leader must respond within
-//! [`HEALTH_BAR`], and alarms must arrive within [`ALARM_BAR`].
+//! Each workload runs on a new cluster. The leader must not change, its `/healthz` must respond within [`HEALTH_BAR`],
+//! and alarms must arrive within [`ALARM_BAR`].
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,11 +15,11 @@ use tokio::time::sleep;
 use crate::workloads::{Tenant, Workload};
 use crate::{Args, HEALTH_BAR, NODES, Pulse, leadership, say};
 
-/// The longest acceptable time from a change of an alarm's rule to the arrival of its message.
+/// Maximum acceptable delay from changing an alarm's rule to receiving its notification.
 const ALARM_BAR: Duration = Duration::from_secs(5);
 /// The time after which an alarm counts as lost.
 const ALARM_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause of a client after a rejected request.
+/// How long a client waits after a rejected request.
 const BACKOFF: Duration = Duration::from_millis(50);
 const ALARM_PATH: &str = "/alarm";
 
@@ -48,7 +48,7 @@ async fn measure(workload: Workload, args: &Args) -> Result<()> {
     let request = Arc::new(workload.prepare(&Tenant::create(&cluster, leader)?, &webhook, args.quick).await?);
 
     let before = leadership(&cluster, leader).await?;
-    // A client of its own, so that the alarms do not wait for a connection that the tenant uses.
+    // Use a separate client, so that alarms do not wait for a connection that the tenant is using.
     let (pulse, victim) = (Pulse::start(first), cluster.signed(leader)?);
     let end = Instant::now() + Duration::from_secs(args.seconds.into());
     let mut clients = JoinSet::new();
@@ -91,8 +91,8 @@ async fn measure(workload: Workload, args: &Args) -> Result<()> {
     ))
 }
 
-/// Creates an alarm that fires on its first evaluation, and returns the time until its message arrives. That covers
-/// the leader's evaluation and its delivery.
+/// Creates an alarm that fires on its first evaluation and returns the time until its notification arrives. This covers
+/// both evaluation and delivery by the leader.
 async fn time_alarm(client: &SignedClient, topic: &str, webhook: &Webhook, number: usize) -> Option<Duration> {
     let (name, start) = (format!("probe-{number:05}"), Instant::now());
     let parameters = [("AlarmName", &*name), ("AlarmRule", "TRUE"), ("AlarmActions.member.1", topic)];

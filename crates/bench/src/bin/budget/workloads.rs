@@ -1,4 +1,4 @@
-//! The most expensive requests of a tenant, each within the documented limits.
+//! The most expensive workloads that a tenant can run within the documented limits.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -24,28 +24,28 @@ use types::limits;
 const ACCOUNT: &str = "210987654321";
 /// A tenant may bind only URIs that contain its account ID.
 const CERTIFICATE_URI: &str = "spiffe://bench/210987654321/watcher";
-/// Watches that the benchmark keeps open if the node accepts them all.
+/// Maximum number of watches that the benchmark keeps open.
 const WATCHES: usize = 400;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Workload {
     /// Watches of 1,000 long names each, by a user without permissions.
     Watches,
-    /// Messages with 131,000 values for 20 subscriptions whose filter policies are as large as allowed.
+    /// Messages with 131,000 values, sent to 20 subscriptions with maximum-size filter policies.
     FilterPolicies,
     /// A gzip body of 800,000 empty blocks.
     Gzip,
     /// TestMetricFilter with 146 wildcards on a list of 500,000 numbers.
     FilterPattern,
-    /// SetAlarmState below a chain of 995 composite alarms with rules of 10 KB.
+    /// SetAlarmState beneath a chain of 995 composite alarms with 10 KB rules.
     CompositeAlarms,
-    /// The console's review of an edit with 520,000 line breaks.
+    /// A console review of an edit with 520,000 line breaks.
     ConsoleEditor,
-    /// Messages for 400 subscriptions whose receivers never respond.
+    /// Messages to 400 subscriptions whose receivers never respond.
     DeadReceivers,
 }
 
-/// An account other than the first, and the node that it sends to.
+/// A tenant account and the node that it sends requests to.
 pub(crate) struct Tenant<'a> {
     cluster: &'a Cluster,
     node: u64,
@@ -55,7 +55,7 @@ pub(crate) struct Tenant<'a> {
 
 /// A request that can be sent repeatedly.
 pub(crate) enum Prepared {
-    /// Signed requests, which are sent in rotation.
+    /// Signed requests, sent round-robin.
     Signed {
         client: Box<SignedClient>,
         requests: Vec<Request<Bytes>>,
@@ -97,7 +97,7 @@ impl<'a> Tenant<'a> {
 }
 
 impl Workload {
-    /// Creates the resources that the workload needs; a tenth of the alarms if `quick`.
+    /// Creates the resources that the workload needs. With `quick`, creates only a tenth of the alarms.
     pub(crate) async fn prepare(self, tenant: &Tenant<'_>, webhook: &Webhook, quick: bool) -> Result<Prepared> {
         let client = &tenant.client;
         match self {
@@ -113,7 +113,7 @@ impl Workload {
 }
 
 impl Prepared {
-    /// Signs requests once. A signature is valid for five minutes, which is longer than any run.
+    /// Signs the requests once. A signature stays valid for longer than any run.
     fn signed(client: SignedClient, requests: impl IntoIterator<Item = Request<Bytes>>) -> Result<Self> {
         let requests =
             requests.into_iter().map(|request| client.sign(request, SystemTime::now())).collect::<Result<_>>()?;

@@ -1,4 +1,4 @@
-//! The options of the load generator.
+//! Command-line options of the load generator.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,66 +9,68 @@ use clap::{Parser, ValueEnum};
 
 use crate::driver::Operation;
 
-/// Numbers of clients at which HTTP is measured too, unless it is said otherwise.
+/// Default client counts at which HTTP is also measured.
 const HTTP_CLIENTS: [usize; 2] = [16, 64];
 
-/// Measures Conclave, and etcd in the same runs.
+/// Benchmark Conclave against etcd.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask bench")]
 pub(crate) struct Args {
-    /// A first figure in three minutes: 64 clients, 256 bytes, three pairs of 5 s; what else is given goes before it.
+    /// Get a quick estimate in three minutes.
+    ///
+    /// Uses 64 clients, 256-byte values and three pairs of 5 s runs. Other flags override these defaults.
     #[arg(long)]
     quick: bool,
-    /// Requests under way at once [default: 1,16,64,256].
+    /// Numbers of concurrent requests [default: 1,16,64,256].
     #[arg(long, value_delimiter = ',')]
     clients: Option<Vec<usize>>,
-    /// Bytes of a value [default: 256,1024].
+    /// Value sizes, in bytes [default: 256,1024].
     #[arg(long, value_delimiter = ',')]
     value_bytes: Option<Vec<usize>>,
-    /// Pairs of runs for each figure [default: 5].
+    /// Number of run pairs per measurement [default: 5].
     #[arg(long)]
     pairs: Option<usize>,
-    /// Seconds of a run [default: 5].
+    /// Duration of each run, in seconds [default: 5].
     #[arg(long)]
     seconds: Option<u64>,
-    /// Secrets that are written and read.
+    /// Number of secrets to write and read.
     #[arg(long, default_value_t = 10_000)]
     secrets: usize,
-    /// Connections over which gRPC goes, at most one a client, at least one a node.
+    /// Number of gRPC connections (at most one per client, at least one per node).
     #[arg(long, default_value_t = 16)]
     connections: usize,
-    /// The operations to measure.
+    /// Operations to measure.
     #[arg(long, value_delimiter = ',', default_values_t = [Measured::Put, Measured::Get])]
     operations: Vec<Measured>,
-    /// Numbers of clients at which HTTP/1.1 with Signature Version 4 is measured too [default: 16,64].
+    /// Client counts at which to also measure HTTP/1.1 with SigV4 [default: 16,64].
     #[arg(long, value_delimiter = ',')]
     http_clients: Option<Vec<usize>>,
-    /// Leaves HTTP out.
+    /// Skip the HTTP measurements.
     #[arg(long, conflicts_with = "http_clients")]
     without_http: bool,
     #[command(flatten)]
     etcd: Etcd,
-    /// Compares with another build of Conclave, whose binary this is, and not with etcd.
+    /// Compare against this Conclave binary instead of etcd.
     #[arg(long, value_name = "BINARY", conflicts_with_all = ["without_etcd", "etcd"])]
     against: Option<PathBuf>,
-    /// Has reads wait for a second machine, and not for the disk of the audit trail.
+    /// Make reads wait for their audit record to reach a second machine instead of the disk.
     #[arg(long)]
     two_machines: bool,
-    /// Counts the sync calls of the servers in one more run of puts, under strace.
+    /// Count the servers' sync calls with strace, in an extra run of puts.
     #[arg(long)]
     strace: bool,
-    /// The form of the figures.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
 
-/// The choice whether etcd is measured too.
+/// Options for the etcd comparison.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Etcd {
-    /// Leaves etcd out, and with it the ratios.
+    /// Skip etcd and the ratios against it.
     #[arg(long)]
     without_etcd: bool,
-    /// etcd's server.
+    /// Path to the etcd server binary.
     #[arg(long, default_value = "etcd")]
     etcd: PathBuf,
 }
@@ -106,7 +108,7 @@ impl From<Measured> for Operation {
     }
 }
 
-/// [`Args`] with nothing left open.
+/// [`Args`] with all defaults resolved.
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) clients: Vec<usize>,

@@ -1,4 +1,4 @@
-//! The two clusters of a cell.
+//! The Conclave and etcd clusters under test.
 
 use std::path::Path;
 
@@ -11,36 +11,35 @@ use crate::resource_usage;
 
 pub(crate) const NODES: usize = 3;
 
-/// Both clusters, and the memory that they took when they were empty.
 #[derive(Debug)]
 pub(crate) struct Clusters {
     pub(crate) conclave: Cluster,
     pub(crate) etcd: Option<EtcdCluster>,
 }
 
-/// Resident bytes of the three processes of each cluster.
+/// The total resident bytes of each cluster's three processes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Memory {
     pub(crate) conclave: u64,
     pub(crate) etcd: Option<u64>,
 }
 
-/// The log of a node that has its machine for itself. `conclave dev` gives its nodes short segments.
+/// The production log segment size. `conclave dev` uses short segments by default.
 const INSTALLED: [(&str, &str); 1] = [("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "67108864")];
 const TWO_MACHINES: [(&str, &str); 1] = [("CONCLAVE_AUDIT_DURABLE", "two-machines")];
-/// Secrets that the region may have.
+/// The secrets-per-region quota for benchmarks.
 const SECRETS_PER_REGION: u64 = 10_000_000;
 
 impl Clusters {
-    /// Starts both, empty.
+    /// Starts both clusters, empty.
     pub(crate) async fn start(plan: &Plan) -> Result<Self> {
         Self::of_three(plan.etcd.as_deref(), if plan.two_machines { &TWO_MACHINES } else { &[] }).await
     }
 
-    /// Starts Conclave with further settings, and etcd if there is its program, empty.
+    /// Starts Conclave with additional `settings`, and etcd if its binary is given.
     pub(crate) async fn of_three(etcd: Option<&Path>, settings: &[(&str, &str)]) -> Result<Self> {
         let conclave = Self::with(settings)?.conclave;
-        // The largest sizes are beyond what a region may have otherwise.
+        // The largest data sets exceed the default quota.
         conclave.client()?.set_quota("secrets-per-region", SECRETS_PER_REGION).await?;
         let etcd = match etcd {
             Some(program) => Some(EtcdCluster::start(program).await?),
@@ -49,17 +48,16 @@ impl Clusters {
         Ok(Self { conclave, etcd })
     }
 
-    /// Starts Conclave alone with further settings, empty.
+    /// Starts only Conclave, with additional `settings`.
     pub(crate) fn with(settings: &[(&str, &str)]) -> Result<Self> {
         Ok(Self { conclave: Cluster::start_with(NODES, &[&INSTALLED, settings].concat())?, etcd: None })
     }
 
-    /// Starts a cluster of another build of Conclave, empty.
+    /// Starts a cluster from another Conclave binary.
     pub(crate) fn of_build(binary: &Path) -> Result<Self> {
         Ok(Self { conclave: Cluster::start_build(binary, NODES, &INSTALLED)?, etcd: None })
     }
 
-    /// The processes of Conclave's nodes.
     pub(crate) fn conclave_pids(&self) -> Result<Vec<u32>> {
         Ok(self.conclave.nodes()?.iter().map(|node| node.pid).collect())
     }

@@ -1,4 +1,4 @@
-//! Many clients at once, each with one request under way.
+//! A closed-loop load driver: many concurrent clients, each with one request in flight.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,12 +10,12 @@ use tokio::task::JoinSet;
 use crate::resource_usage::{self, Usage};
 use crate::target::Contestant;
 
-/// Time for one request.
+/// Timeout for one request.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// Number of tries for each secret when every one must have its turn, and the pause between them.
+/// Number of attempts per secret in runs that must cover every secret, and the delay between attempts.
 const FILL_ATTEMPTS: usize = 8;
 const FILL_PAUSE: Duration = Duration::from_millis(500);
-/// A prime above the number of secrets of any run: steps of it visit every secret before one comes again.
+/// A prime larger than any run's number of secrets, so that stepping by it visits every secret before repeating one.
 const STRIDE: usize = 7_368_787;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(crate) enum Operation {
     Put,
     Get,
     GetByArn,
-    /// ListSecrets of the few secrets whose names begin as that of the secret.
+    /// ListSecrets, filtered to the few secrets that share the secret's name prefix.
     ListByPrefix,
 }
 
@@ -40,7 +40,7 @@ impl Operation {
     }
 }
 
-/// The secrets in an order without neighbours, each as often as the others: a secret has room for so many versions.
+/// A sequence of secrets that avoids neighbours and visits all equally often, because versions per secret are limited.
 #[derive(Debug)]
 pub(crate) struct Order {
     secrets: usize,
@@ -53,18 +53,17 @@ impl Order {
         Self { secrets, taken: AtomicUsize::new(0), drawn: None }
     }
 
-    /// An order in which each turn draws one of the secrets, equally likely, and in no relation to the order of their
-    /// creation.
+    /// Creates a sequence that picks secrets uniformly at random, independently of their creation order.
     pub(crate) const fn drawn(secrets: usize, seed: u32) -> Self {
         Self { drawn: Some(seed), ..Self::new(secrets) }
     }
 
-    /// Number of turns that were taken.
+    /// Returns the number of secrets handed out so far.
     pub(crate) fn turns(&self) -> usize {
         self.taken.load(Ordering::Relaxed)
     }
 
-    /// The next secret; `None` if there were so many turns already.
+    /// Returns the next secret, or `None` once `turns` secrets have been handed out.
     fn take(&self, turns: usize) -> Option<usize> {
         let turn = self.taken.fetch_add(1, Ordering::Relaxed);
         (turn < turns).then(|| match self.drawn {
@@ -74,7 +73,7 @@ impl Order {
     }
 }
 
-/// Spreads consecutive numbers over all numbers (the finalizer of splitmix64).
+/// Spreads consecutive numbers over the whole `u64` range (the splitmix64 finalizer).
 pub(crate) const fn scatter(number: u64) -> u64 {
     let mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -86,16 +85,15 @@ fn modulo(number: u64, count: usize) -> usize {
     usize::try_from(number % count as u64).unwrap_or(0)
 }
 
-/// The end of a run.
+/// When a run stops.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Extent {
-    /// The run ends when each secret has had a turn of its order, which is new.
+    /// After each secret has been visited once. The sequence must be unused.
     Once,
-    /// The run ends after some time.
+    /// After a fixed time.
     During(Duration),
 }
 
-/// The result of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {
     pub(crate) requests: usize,
@@ -104,19 +102,19 @@ pub(crate) struct Run {
     pub(crate) per_second: f64,
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
-    /// User and system CPU time of the three servers, a request.
+    /// User and system CPU time of the three servers, per request.
     pub(crate) server_cpu_us: f64,
-    /// The same of this program.
+    /// User and system CPU time of the load generator, per request.
     pub(crate) client_cpu_us: f64,
-    /// The part of the machine's CPU that went to everything else.
+    /// The fraction of the machine's CPU capacity used by other processes.
     pub(crate) others: f64,
-    /// Bytes that the disk was given for each request, by all processes.
+    /// Bytes written to disk per request, by all processes.
     pub(crate) written_bytes: Option<f64>,
     /// Resident bytes of the three servers at the end.
     pub(crate) resident: u64,
 }
 
-/// Sends one kind of request from all clients until the extent is reached.
+/// Runs one operation from all clients until the stop condition is met.
 pub(crate) async fn drive(
     contestant: &mut Contestant,
     operation: Operation,
@@ -144,7 +142,7 @@ pub(crate) async fn drive(
                             seen.latencies.push(sent.elapsed());
                             break;
                         }
-                        // A client that fills the cluster goes on: the leader may have changed.
+                        // Retry while filling the cluster, because the leader may have changed.
                         _ if attempt < attempts => tokio::time::sleep(FILL_PAUSE).await,
                         Ok(Err(error)) => seen.fail(format!("{error:#}")),
                         Err(_) => seen.fail("no answer in time".to_owned()),
@@ -162,7 +160,6 @@ pub(crate) async fn drive(
     summary(seen, elapsed, used, resident).with_context(|| format!("{} {}", contestant.front.name(), operation.name()))
 }
 
-/// The observations of one client.
 #[derive(Debug, Default)]
 struct Seen {
     latencies: Vec<Duration>,

@@ -1,4 +1,4 @@
-//! Three etcd servers on this machine, with certificates on their client and peer links.
+//! A local three-member etcd cluster with mTLS on client and peer connections.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
@@ -18,11 +18,11 @@ use types::{ClusterId, NodeId};
 use crate::clusters::NODES;
 use crate::etcd_client::EtcdClient;
 
-/// Bytes that etcd may keep. Its default, 2 GB, would end a long run.
+/// etcd's storage quota. A long run would exceed the default of 2 GB.
 const QUOTA_BYTES: u64 = 8 << 30;
-/// Time for a server to end by itself.
+/// How long to wait for a graceful shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// The cluster in etcd's certificates. Our own authority makes them, and needs one.
+/// A dummy cluster ID. Conclave's CA issues etcd's certificates and requires one.
 const CLUSTER: ClusterId = ClusterId([0xe7; 16]);
 
 /// A running cluster. Dropping it stops the servers and removes their files.
@@ -41,7 +41,7 @@ struct Member {
 }
 
 impl EtcdCluster {
-    /// Starts three servers of the program and waits until each of them takes writes.
+    /// Starts three servers from the binary `program` and waits until each accepts writes.
     pub(crate) async fn start(program: &Path) -> Result<Self> {
         let dir = TempDir::with_prefix("conclave-bench-etcd-")?;
         let tls = certificates(dir.path())?;
@@ -60,23 +60,22 @@ impl EtcdCluster {
         Ok(cluster)
     }
 
-    /// The servers' processes.
     pub(crate) fn pids(&self) -> Vec<u32> {
         self.members.iter().map(|member| member.server.id()).collect()
     }
 
-    /// A client with a connection of its own to a member.
+    /// Returns a client with its own connection to member `number`.
     pub(crate) fn client(&self, number: usize) -> Result<EtcdClient> {
         let address = &self.members[number % self.members.len()].client_addr;
         Ok(EtcdClient::new(net::connect::client_channel(address, self.tls.clone())?))
     }
 
-    /// The folder of a member's data.
+    /// Returns a member's data directory.
     pub(crate) fn data(&self, number: usize) -> PathBuf {
         data(self.dir.path(), number)
     }
 
-    /// Kills members with SIGKILL, all before it waits for the end of the first.
+    /// Sends SIGKILL to all the given members, then waits for them to exit.
     pub(crate) fn kill_9(&mut self, numbers: &[usize]) -> Result<()> {
         for number in numbers {
             self.members[*number].server.kill()?;
@@ -87,7 +86,6 @@ impl EtcdCluster {
         Ok(())
     }
 
-    /// Starts dead members again.
     pub(crate) fn start_again(&mut self, numbers: &[usize]) -> Result<()> {
         for number in numbers {
             let member = &mut self.members[*number];
@@ -96,7 +94,7 @@ impl EtcdCluster {
         Ok(())
     }
 
-    /// Waits until each member takes writes.
+    /// Waits until every member accepts writes.
     pub(crate) async fn ready(&self) -> Result<()> {
         for number in 0..self.members.len() {
             let client = self.client(number)?;
@@ -125,7 +123,7 @@ impl Drop for EtcdCluster {
     }
 }
 
-/// The output of `etcd --version`.
+/// Returns the version reported by `etcd --version`.
 pub(crate) fn version(program: &Path) -> Result<String> {
     let output = Command::new(program).arg("--version").output();
     let output = output.with_context(|| format!("cannot start {}", program.display()))?;
@@ -133,12 +131,12 @@ pub(crate) fn version(program: &Path) -> Result<String> {
     Ok(text.lines().next().unwrap_or_default().replace(" Version:", ""))
 }
 
-/// Writes the certificates of the servers, and returns those of a client.
+/// Writes the server certificates and returns a client's TLS configuration.
 fn certificates(dir: &Path) -> Result<Arc<ClientConfig>> {
     let now = SystemTime::now();
     let authority = CertificateAuthority::create("bench", now)?;
     let (ca, _) = authority.to_pem();
-    // etcd is both a client and a server with one certificate, as our peers are.
+    // Like Conclave's peers, etcd uses one certificate as both client and server.
     let server = authority.issue_node(CLUSTER, NodeId(1), &["127.0.0.1".to_owned(), "localhost".to_owned()], now)?;
     fs::write(dir.join("ca.pem"), ca)?;
     fs::write(dir.join("server.pem"), &server.certificate)?;
@@ -174,7 +172,7 @@ fn spawn(program: &Program, dir: &Path, number: usize) -> Result<Child> {
     command.spawn().with_context(|| format!("cannot start {program}"))
 }
 
-/// Draws ports that are free now. All are held until the last one is drawn, so that none comes twice.
+/// Picks ports that are currently free. All stay bound until the last is picked, so there are no duplicates.
 fn free_ports(count: usize) -> Result<Vec<u16>> {
     let held = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<Vec<_>, _>>()?;
     Ok(held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect::<Result<Vec<_>, std::io::Error>>()?)

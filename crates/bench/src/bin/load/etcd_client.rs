@@ -1,7 +1,7 @@
-//! The two calls of etcd's KV service that are measured.
+//! A minimal client for the Put and Range calls of etcd's KV service.
 //!
-//! Both messages that are sent are a key in field 1 and, for a put, a value in field 2; of what comes back only
-//! whether a range found its key (field 2 of RangeResponse) matters. That is written and read here by hand.
+//! Both requests have the key in field 1, and Put has the value in field 2. From the responses, only the number of keys
+//! that Range found matters (field 2 of RangeResponse). The protobuf encoding is therefore written by hand.
 
 use std::sync::Arc;
 
@@ -14,13 +14,12 @@ use tonic::{Request, Status};
 const PUT: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Put");
 const RANGE: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Range");
 
-/// Of the fields 1 and 2 of PutRequest and RangeRequest.
+/// Field numbers in PutRequest and RangeRequest.
 const KEY: u8 = 1;
 const VALUE: u8 = 2;
-/// The field of RangeResponse with the pairs that were found.
+/// The number of the RangeResponse field that holds the matching key-value pairs.
 const KVS: u64 = 2;
 
-/// A client of one member.
 #[derive(Clone, Debug)]
 pub(crate) struct EtcdClient {
     grpc: tonic::client::Grpc<Channel>,
@@ -31,12 +30,11 @@ impl EtcdClient {
         Self { grpc: tonic::client::Grpc::new(channel) }
     }
 
-    /// Writes a key.
     pub(crate) async fn put(&mut self, key: String, value: Arc<str>) -> Result<(), Status> {
         self.call(PUT, KeyValue { key, value: Some(value) }).await.map(drop)
     }
 
-    /// Reads a key, linearizably.
+    /// Performs a linearizable read of `key`.
     pub(crate) async fn get(&mut self, key: String) -> Result<(), Status> {
         match self.call(RANGE, KeyValue { key, value: None }).await? {
             Reply { found: 1 } => Ok(()),
@@ -113,7 +111,7 @@ fn put_field(buffer: &mut impl BufMut, number: u8, bytes: &[u8]) {
     buffer.put_slice(bytes);
 }
 
-/// Number of times that a field is in a message; `None` if the bytes are no message.
+/// Counts the occurrences of field `number`. Returns `None` if the message is malformed.
 fn count_fields(message: &mut impl Buf, number: u64) -> Option<usize> {
     let mut count = 0;
     while message.has_remaining() {

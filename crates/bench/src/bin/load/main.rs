@@ -1,13 +1,13 @@
-//! The load generator of `cargo xtask bench`: Conclave against etcd, three nodes each, TLS on every link.
+//! The load generator behind `cargo xtask bench`: Conclave against etcd, three nodes each, with TLS on every
+//! connection.
 //!
-//! For each size of a value and number of clients both clusters are made anew and filled. Then every operation is
-//! measured in pairs: one run against each product, right after each other, so that other work of the machine slows
-//! both. The output shows medians, and the medians of the ratios within a pair. The generator shares the machine with
-//! the servers, so only the ratios mean much elsewhere.
+//! For each value size and client count, both clusters are recreated and filled. Every operation is then measured in
+//! pairs of back-to-back runs, one per system, so that background load affects both. The output shows medians, and the
+//! medians of the per-pair ratios. The generator shares the machine with the servers, so only the ratios carry over to
+//! other hardware.
 //!
-//! A put is PutSecretValue with a fresh ClientRequestToken on one of the secrets; a get is a linearizable
-//! GetSecretValue of one of them. For etcd they are Put and a linearizable Range of one key. Errors are counted as
-//! errors, never as requests.
+//! A put is PutSecretValue with a fresh ClientRequestToken, and a get is a linearizable GetSecretValue. The etcd
+//! equivalents are Put and a linearizable single-key Range. Failed requests count as errors, never as throughput.
 
 mod args;
 mod clusters;
@@ -46,11 +46,11 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Measures clusters with few and with many secrets, and how long they take to start.
+    /// Measure performance and startup time as the number of secrets grows.
     Scale(ScaleArgs),
-    /// Holds gets with the credentials of a session against those with a long-term key.
+    /// Compare reads using session credentials with reads using a long-term key.
     Sessions(SessionArgs),
-    /// Holds gets with metrics and alarms against gets without them.
+    /// Compare reads with and without metrics and alarms.
     Monitoring(MonitoringArgs),
 }
 
@@ -96,7 +96,7 @@ async fn run(plan: &args::Plan) -> Result<()> {
     Ok(())
 }
 
-/// Prints the progress for people who wait; only the figures go to the standard output.
+/// Prints progress to stderr. Only results go to stdout.
 fn progress(line: impl std::fmt::Display) -> Result<()> {
     Ok(writeln!(std::io::stderr().lock(), "{line}")?)
 }

@@ -1,7 +1,8 @@
-//! `cargo xtask bench monitoring`: what metrics, usage and alarms cost a get.
+//! Benchmarks the overhead of metrics, usage accounting and alarms on reads: `cargo xtask bench monitoring`.
 //!
-//! A node counts its requests every 10 seconds, after it has answered them. So each run begins with 10 seconds of load
-//! that are not measured: the other cluster does its last count then, and the measured time has whole counts only.
+//! A node aggregates its completed requests every 10 seconds. Each run therefore starts with 10 seconds of unmeasured
+//! load, during which the other cluster finishes its last aggregation. The measured period then contains only full
+//! intervals.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,17 +24,17 @@ const VALUE_BYTES: usize = 256;
 const SECRETS: usize = 1_000;
 const CONNECTIONS: usize = 16;
 
-/// Holds gets of a cluster that counts requests and evaluates alarms against those of a cluster that does neither.
+/// Compare reads with and without request counting and alarm evaluation.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask bench monitoring")]
 pub(crate) struct MonitoringArgs {
-    /// Requests under way at once.
+    /// Number of concurrent requests.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
     clients: u16,
-    /// Alarms on the number of gets, each with a period of a minute.
+    /// Number of alarms on the read count, each with a one-minute period.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     alarms: u16,
-    /// Pairs of runs; a pair takes 40 seconds.
+    /// Number of run pairs (40 seconds each).
     #[arg(long, default_value_t = 9, value_parser = clap::value_parser!(u16).range(3..=100))]
     pairs: u16,
 }
@@ -55,7 +56,7 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
     let mut pairs = Vec::new();
     for pair in 0..usize::from(args.pairs) {
         let mut figures = [(0.0, 0.0); 2];
-        // Each cluster is the first one in every other pair.
+        // Alternate which cluster goes first.
         for which in [pair % 2, 1 - pair % 2] {
             for _lead_then_measured in 0..2 {
                 let time = Extent::During(COUNT_EVERY);

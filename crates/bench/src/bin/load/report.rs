@@ -1,4 +1,4 @@
-//! The figures as a table and as JSON.
+//! Formats benchmark results as a table or as JSON.
 
 use std::fmt::Write;
 
@@ -11,7 +11,7 @@ use crate::resource_usage;
 use crate::scenario::{Cell, Measured, Pair};
 use crate::target::Front;
 
-/// A figure of a run, for the medians and the ratios.
+/// A named metric of a run, for which medians and ratios are reported.
 type Figure = (&'static str, fn(&Run) -> Option<f64>);
 
 const FIGURES: [Figure; 8] = [
@@ -25,7 +25,6 @@ const FIGURES: [Figure; 8] = [
     ("others", |run| Some(run.others)),
 ];
 
-/// All cells.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     cells: Vec<Cell>,
@@ -36,7 +35,7 @@ impl Report {
         self.cells.push(cell);
     }
 
-    /// Everything that was measured, with medians and ratios.
+    /// Returns all measurements, with medians and ratios.
     pub(crate) fn json(&self, plan: &Plan) -> Value {
         json!({
             "cpus": resource_usage::cpus(),
@@ -46,10 +45,9 @@ impl Report {
     }
 }
 
-/// The table of a cell.
 pub(crate) fn table(cell: &Cell) -> String {
     let mut text = String::new();
-    // Writing to a string does not fail.
+    // Writing to a `String` cannot fail.
     let _written = write_table(&mut text, cell);
     text
 }
@@ -192,7 +190,7 @@ fn run_json(run: &Run) -> Value {
     Value::Object(figures)
 }
 
-/// The front that one of ours is compared with: etcd's, or the same one of the other build.
+/// Returns the index of the baseline for `front`: etcd, or the same frontend of the other build.
 fn rival(cell: &Cell, front: Front) -> Option<usize> {
     let other = match front {
         Front::Grpc => Front::OtherGrpc,
@@ -202,7 +200,7 @@ fn rival(cell: &Cell, front: Front) -> Option<usize> {
     cell.fronts.iter().position(|front| *front == Front::Etcd || *front == other)
 }
 
-/// For each front of ours the medians over the pairs of its figures divided by those of its rival in the same pair.
+/// Returns, for each Conclave frontend and metric, the median of the per-pair ratios to its baseline.
 fn ratios(cell: &Cell, measured: &Measured) -> Vec<(Front, [Option<f64>; FIGURES.len()])> {
     let ours = cell.fronts.iter().enumerate();
     let ours = ours.filter_map(|(number, front)| Some((number, front, rival(cell, *front)?)));
@@ -222,7 +220,6 @@ fn sync_ms(pair: &Pair) -> f64 {
     pair.sync_p50.as_secs_f64() * 1e3
 }
 
-/// The value in the middle, or the mean of the two.
 pub(crate) fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     let mut values: Vec<f64> = values.collect();
     values.sort_unstable_by(f64::total_cmp);

@@ -1,4 +1,4 @@
-//! The use of processor, memory and disk by processes and by the machine, and the speed of the disk.
+//! Measures CPU, memory and disk usage of processes and of the machine, and the disk's sync latency.
 
 use std::fs;
 use std::io::Write;
@@ -8,30 +8,29 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use testkit::process::cpu_ticks;
 
-/// Clock ticks a second in /proc on Linux.
+/// Clock ticks per second in Linux's /proc.
 const TICKS: f64 = 100.0;
-/// The place of written sectors in a block device's `stat`, in units of 512 bytes on every device.
+/// Index of the sectors-written column in a block device's `stat`. The unit is 512 bytes on every device.
 const WRITTEN_SECTORS: usize = 6;
 const SECTOR_BYTES: u64 = 512;
-/// Appends that are synced to see how fast the disk is.
+/// Number of synced appends used to measure disk latency.
 const SYNCS: usize = 100;
 const SYNC_BYTES: usize = 4 << 10;
 
-/// The use until a moment, in seconds of CPU and in bytes.
+/// Cumulative resource usage, in CPU seconds and bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Usage {
-    /// Of the servers.
+    /// CPU seconds of the servers.
     pub(crate) servers: f64,
-    /// Of this program.
+    /// CPU seconds of the load generator.
     pub(crate) generator: f64,
-    /// Of everything on the machine.
+    /// CPU seconds of the whole machine.
     pub(crate) machine: f64,
-    /// Bytes that the disk with the clusters' files was given by all processes; `None` if there is no such disk.
+    /// Bytes that all processes wrote to the disk holding the clusters' files. `None` if there is no such block device.
     pub(crate) written: Option<u64>,
 }
 
 impl Usage {
-    /// Reads what was used until now.
     pub(crate) fn now(servers: &[u32]) -> Result<Self> {
         let ticks: u64 = servers.iter().map(|pid| cpu_ticks(*pid)).sum::<Result<u64>>()?;
         Ok(Self {
@@ -42,7 +41,6 @@ impl Usage {
         })
     }
 
-    /// The use since `earlier`.
     pub(crate) fn since(self, earlier: Self) -> Self {
         Self {
             servers: self.servers - earlier.servers,
@@ -52,24 +50,24 @@ impl Usage {
         }
     }
 
-    /// CPU seconds of all other processes.
+    /// Returns the CPU seconds of all other processes.
     pub(crate) fn others(self) -> f64 {
         (self.machine - self.servers - self.generator).max(0.0)
     }
 }
 
-/// CPUs that this program may use.
+/// Returns the number of CPUs available to this process.
 pub(crate) fn cpus() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Resident bytes of some processes.
+/// Returns the total resident bytes of `pids`.
 pub(crate) fn resident(pids: &[u32]) -> Result<u64> {
     let kibibytes = |pid: &u32| field(&format!("/proc/{pid}/status"), "VmRSS:").context("a process without memory");
     Ok(pids.iter().map(kibibytes).sum::<Result<u64>>()? << 10)
 }
 
-/// The median time of an fdatasync after an append of 4 KiB, where the clusters have their files.
+/// Measures the median fdatasync latency after a 4 KiB append, on the file system that holds the clusters' files.
 pub(crate) fn sync_p50() -> Result<Duration> {
     let mut file = tempfile::tempfile()?;
     let mut times = Vec::with_capacity(SYNCS);
@@ -83,8 +81,10 @@ pub(crate) fn sync_p50() -> Result<Duration> {
     Ok(times[SYNCS / 2])
 }
 
-/// Bytes that were written to the disk with the clusters' files. Not the sum of `write_bytes` in /proc/PID/io: where
-/// the page cache has large folios, those count all of a folio for each write into it.
+/// Returns the bytes written to the disk that holds the clusters' files.
+///
+/// `write_bytes` in /proc/PID/io is unsuitable: if the page cache uses large folios, it counts the whole folio for
+/// every write into it.
 fn written() -> Result<Option<u64>> {
     let device = fs::metadata(std::env::temp_dir())?.st_dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
@@ -93,15 +93,15 @@ fn written() -> Result<Option<u64>> {
     Ok(sectors.map(|sectors| sectors * SECTOR_BYTES))
 }
 
-/// The number after a name in a file of /proc.
+/// Returns the number that follows `name` in a /proc file.
 fn field(path: &str, name: &str) -> Option<u64> {
     let text = fs::read_to_string(path).ok()?;
     let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
     rest.split_ascii_whitespace().next()?.parse().ok()
 }
 
-/// Ticks in which a CPU was not idle: proc(5), the first line of /proc/stat without idle and iowait, and without the
-/// guests' times, which are in the users' already.
+/// Returns the machine's busy CPU ticks, from the first line of /proc/stat (see proc(5)). Excludes idle, iowait, and
+/// the guest times, which user time already includes.
 fn machine_ticks() -> Result<u64> {
     let text = fs::read_to_string("/proc/stat")?;
     let all = text.lines().next().and_then(|line| line.strip_prefix("cpu ")).context("/proc/stat has no CPUs")?;
@@ -118,7 +118,7 @@ mod tests {
         let own = [std::process::id()];
         let before = Usage::now(&own).unwrap();
         let began = Instant::now();
-        // The system counts the two in ticks of its own, not at the same moment.
+        // The kernel updates the two counters independently, at different times.
         let grown = |used: &Usage| used.machine > 0.0 && used.servers > 0.0;
         while !grown(&Usage::now(&own).unwrap().since(before)) {
             assert!(began.elapsed() < testkit::PATIENCE);

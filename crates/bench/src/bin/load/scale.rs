@@ -1,10 +1,10 @@
-//! `cargo xtask bench scale`: what becomes of the figures as the secrets become many, and how long a start takes then.
+//! Benchmarks performance and startup time as the number of secrets grows: `cargo xtask bench scale`.
 //!
-//! For each number of secrets both clusters are made anew and filled. Gets are of secrets that are drawn, all equally
-//! often, once every secret has been read: the first read of a day writes its date, which is shown by itself. Lookups
-//! by name, by ARN and by a prefix that ten names have are in turn, over gRPC. Then all three nodes are killed and
-//! started again, and what counts is the first linearizable get that any of them answers; last one node alone, until it
-//! answers itself.
+//! For each size, both clusters are recreated and filled. Every secret is first read once, because the first read of a
+//! day writes the last-accessed date; that pass is reported separately. Gets then pick secrets uniformly at random.
+//! Lookups by name, by ARN and by a prefix shared by ten names are interleaved, over gRPC. Next, all three nodes are
+//! killed and restarted, and the time until any of them serves a linearizable get is measured. Finally, one node is
+//! restarted and timed until it serves a get itself.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -27,45 +27,44 @@ use crate::resource_usage;
 use crate::scale_report;
 use crate::target::{self, Contestant, Front, Way};
 
-/// Clients that fill the clusters.
+/// Number of clients that fill the clusters.
 const FILLERS: usize = 256;
-/// Clients of the other runs.
+/// Number of clients in all other runs.
 const CLIENTS: usize = 64;
-/// Connections over which gRPC goes.
+/// Number of gRPC connections.
 const CONNECTIONS: usize = 24;
-/// Time before the first pair of an operation.
+/// Warm-up time before an operation's first pair.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// Secrets that change before the second checkpoint.
+/// Number of secrets changed before the second checkpoint.
 const CHANGED: usize = 1_000;
-/// Time for a start.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-/// Time for one get while nodes start.
+/// Timeout for one get while the nodes are starting.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(10);
 /// The operations that show how the cost of a lookup grows with the number of secrets.
 pub(crate) const LOOKUPS: [Operation; 3] = [Operation::Get, Operation::GetByArn, Operation::ListByPrefix];
-/// More secrets would need a longer stride of their order.
+/// More secrets than this would require a larger stride in the access order.
 const MOST_SECRETS: usize = 5_000_000;
 
-/// Measures clusters with few and with many secrets, and how long they take to start.
+/// Measure performance and startup time as the number of secrets grows.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask bench scale")]
 pub(crate) struct ScaleArgs {
-    /// Numbers of secrets, with `k` for thousands and `M` for millions.
+    /// Numbers of secrets, with suffix `k` for thousands or `M` for millions.
     #[arg(long, value_delimiter = ',', default_values = ["1k", "100k", "1M"], value_parser = size)]
     sizes: Vec<usize>,
-    /// Bytes of a value.
+    /// Size of each secret value, in bytes.
     #[arg(long, default_value_t = 256)]
     value_bytes: usize,
-    /// Pairs of runs for each figure.
+    /// Number of run pairs per measurement.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=20))]
     pairs: u32,
-    /// Seconds of a run.
+    /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=60))]
     seconds: u64,
     #[command(flatten)]
     etcd: Etcd,
-    /// The form of the figures.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Text)]
     pub(crate) output: Output,
 }
@@ -76,7 +75,7 @@ impl ScaleArgs {
     }
 }
 
-/// Both systems with a number of secrets.
+/// The results of both systems for one number of secrets.
 #[derive(Debug)]
 pub(crate) struct Size {
     pub(crate) secrets: usize,
@@ -85,30 +84,29 @@ pub(crate) struct Size {
     pub(crate) etcd: Option<Figures>,
 }
 
-/// One system.
+/// The results of one system.
 #[derive(Debug)]
 pub(crate) struct Figures {
     pub(crate) fill: Run,
-    /// The first read of each secret; etcd knows no such thing.
+    /// The first read of each secret. `None` for etcd, which does not record access dates.
     pub(crate) first_reads: Option<Run>,
-    /// By front: the pairs' runs.
+    /// The runs of each frontend.
     pub(crate) gets: Vec<(Front, Vec<Run>)>,
     pub(crate) puts: Vec<Run>,
-    /// By operation: the runs over gRPC. Empty for etcd.
+    /// The gRPC runs of each lookup operation. Empty for etcd.
     pub(crate) lookups: Vec<(Operation, Vec<Run>)>,
-    /// Resident bytes of a node, on average: empty, filled, at the end of the load, started again.
+    /// Mean resident bytes per node: empty, filled, after the load, and after a restart.
     pub(crate) resident: [u64; 4],
-    /// Bytes of a node's files, on average, at the end of the load.
+    /// Mean disk usage per node after the load, in bytes.
     pub(crate) disk: u64,
-    /// From the start of all nodes to the first linearizable get.
+    /// Time from restarting all nodes to the first linearizable get.
     pub(crate) start: Duration,
-    /// From the start of one node to the first linearizable get that it answers.
+    /// Time from restarting one node to the first linearizable get that it serves.
     pub(crate) start_one: Duration,
-    /// Of what was there, and of [`CHANGED`] secrets more, on all nodes.
+    /// Time to checkpoint all nodes, first with the existing log and then after changing [`CHANGED`] secrets.
     pub(crate) checkpoints: Option<[Duration; 2]>,
 }
 
-/// Measures everything.
 pub(crate) async fn run(args: &ScaleArgs) -> Result<Vec<Size>> {
     let mut sizes = Vec::new();
     for &secrets in &args.sizes {
@@ -137,7 +135,7 @@ async fn measure(args: &ScaleArgs, secrets: usize) -> Result<Size> {
         fills.push(load.once(filler, Operation::Create).await?);
     }
     let filled = clusters.memory()?;
-    // Only ours dates reads.
+    // Only Conclave records last-accessed dates.
     let first_reads = load.once(&mut fillers[0], Operation::Get).await?;
     drop(fillers);
 
@@ -204,7 +202,6 @@ async fn measure(args: &ScaleArgs, secrets: usize) -> Result<Size> {
     Ok(Size { secrets, value_bytes: args.value_bytes, conclave, etcd })
 }
 
-/// The load to measure.
 struct Load {
     secrets: usize,
     value: Arc<str>,
@@ -212,7 +209,7 @@ struct Load {
 }
 
 impl Load {
-    /// Each secret once.
+    /// Runs `operation` once on each secret.
     async fn once(&self, contestant: &mut Contestant, operation: Operation) -> Result<Run> {
         let order = Arc::new(Order::new(self.secrets));
         let run = driver::drive(contestant, operation, &order, &self.value, Extent::Once).await?;
@@ -221,7 +218,7 @@ impl Load {
         Ok(run)
     }
 
-    /// Runs of all contestants in turn.
+    /// Runs the contestants alternately, after a warm-up round.
     async fn pairs(
         &self,
         contestants: &mut [Contestant],
@@ -229,7 +226,7 @@ impl Load {
         pairs: u32,
     ) -> Result<Vec<(Front, Vec<Run>)>> {
         let mut runs: Vec<(Front, Vec<Run>)> = contestants.iter().map(|c| (c.front, Vec::new())).collect();
-        // A put takes each secret as often as the others, as there is room for so many versions.
+        // Spread puts evenly over the secrets, because versions per secret are limited.
         let orders: Vec<Arc<Order>> = contestants.iter().map(|_| Order::new(self.secrets).into()).collect();
         for pair in 0..=pairs {
             for (number, contestant) in contestants.iter_mut().enumerate() {
@@ -252,7 +249,7 @@ impl Load {
         Ok(runs)
     }
 
-    /// The lookups in turn, of secrets that are drawn.
+    /// Runs the lookup operations alternately, on random secrets.
     async fn lookups(&self, mut contestant: Contestant, rounds: u32) -> Result<Vec<(Operation, Vec<Run>)>> {
         let mut runs = LOOKUPS.map(|operation| (operation, Vec::new())).to_vec();
         for round in 0..=rounds {
@@ -269,14 +266,14 @@ impl Load {
         Ok(runs)
     }
 
-    /// Puts [`CHANGED`] secrets.
+    /// Writes a new version of [`CHANGED`] secrets.
     async fn change(&self, contestant: &mut Contestant) -> Result<()> {
         let order = Arc::new(Order::new(self.secrets.min(CHANGED)));
         driver::drive(contestant, Operation::Put, &order, &self.value, Extent::Once).await.map(drop)
     }
 }
 
-/// Kills all nodes and starts them, then one: the times until gets are answered.
+/// Kills and restarts all nodes, then a single node. Returns the time to the first successful get in each case.
 async fn restart(cluster: &Cluster, load: &Load) -> Result<(Duration, Duration)> {
     let ids = cluster.ids()?;
     cluster.kill_9(&ids)?;
@@ -300,7 +297,7 @@ async fn restart(cluster: &Cluster, load: &Load) -> Result<(Duration, Duration)>
     Ok((all, alone))
 }
 
-/// Starts nodes at once; each command ends when its node listens.
+/// Starts nodes concurrently. Each command exits once its node is listening.
 fn starting(cluster: &Cluster, ids: &[u64]) -> Result<JoinSet<Result<()>>> {
     let mut commands = JoinSet::new();
     for id in ids {
@@ -333,7 +330,7 @@ async fn etcd_restart(etcd: &mut crate::etcd::EtcdCluster, load: &Load) -> Resul
     Ok((all, alone))
 }
 
-/// Asks by all ways until one of them answers a get.
+/// Retries a get on all clients until one succeeds.
 async fn first_get(ways: Vec<Way>, load: &Load) -> Result<()> {
     let mut attempts = JoinSet::new();
     for (number, mut way) in ways.into_iter().enumerate() {
@@ -353,7 +350,7 @@ async fn first_get(ways: Vec<Way>, load: &Load) -> Result<()> {
     Ok(())
 }
 
-/// Has every node write a checkpoint.
+/// Triggers a checkpoint on every node and returns how long it took.
 async fn checkpoint(cluster: &Cluster) -> Result<Duration> {
     let mut admin = cluster.admin(cluster.ids()?[0])?;
     let began = Instant::now();
@@ -366,7 +363,7 @@ fn disk_of_nodes(cluster: &Cluster) -> Result<u64> {
     Ok(directories.iter().map(|path| bytes_under(path)).sum::<Result<u64>>()? / NODES as u64)
 }
 
-/// Bytes that the files in a directory take on the disk. A file that disappears meanwhile takes nothing.
+/// Returns the disk usage of a directory tree, in bytes. Files that disappear during the scan are skipped.
 fn bytes_under(directory: &Path) -> Result<u64> {
     const BLOCK_BYTES: u64 = 512;
     let mut bytes = 0;
@@ -383,7 +380,7 @@ fn shown(front: Front, operation: Operation, run: &Run) -> Result<()> {
     progress(format_args!("  {} {name}: {rate:.0}/s, p99 {p99:.1} ms, {} errors", operation.name(), run.errors))
 }
 
-/// Reads `1k`, `100k`, `1M` or a plain number.
+/// Parses `1k`, `100k`, `1M` or a plain number.
 fn size(text: &str) -> Result<usize, String> {
     let (digits, unit) = match text.strip_suffix('k') {
         Some(digits) => (digits, 1_000),

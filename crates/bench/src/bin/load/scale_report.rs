@@ -1,4 +1,4 @@
-//! The figures of `bench scale` as tables and as JSON.
+//! Formats the results of `bench scale` as tables or as JSON.
 
 use std::io::Write as _;
 
@@ -12,17 +12,17 @@ use crate::resource_usage;
 use crate::scale::{Figures, LOOKUPS, ScaleArgs, Size};
 use crate::target::Front;
 
-/// Gets with the most secrets by gets with the fewest, at least.
+/// Minimum ratio of get throughput with the most secrets to that with the fewest.
 const GETS_BAR: f64 = 0.7;
-/// Our start by etcd's, with the most secrets, at most.
+/// Maximum ratio of Conclave's startup time to etcd's, with the most secrets.
 const START_BAR: f64 = 1.0;
 
-/// The time that a lookup takes with many secrets, by that with the fewest, at most.
+/// Maximum ratio of lookup time with many secrets to that with the fewest.
 const LOOKUPS_BAR: f64 = 1.3;
-/// The most secrets that [`LOOKUPS_BAR`] is about.
+/// The largest number of secrets to which [`LOOKUPS_BAR`] applies.
 const LOOKUPS_BAR_SECRETS: usize = 100_000;
 
-/// A line of the table: its name, its number of digits, and the figure of a system.
+/// A table row: its label, its number of decimal places, and a function that extracts the value.
 type Line = (&'static str, usize, fn(&Figures) -> Option<f64>);
 
 const LINES: [Line; 23] = [
@@ -51,7 +51,6 @@ const LINES: [Line; 23] = [
     ("checkpoint of 1000 changes, s", 2, |f| f.checkpoints.map(|times| times[1].as_secs_f64())),
 ];
 
-/// The table of one size.
 pub(crate) fn table(size: &Size) -> String {
     let head = format!(
         "\n{} secrets of {} B, 64 clients, three nodes each, {} CPUs for all of it\n{:<36} {:>10} {:>10} {:>7}\n",
@@ -75,7 +74,7 @@ pub(crate) fn table(size: &Size) -> String {
     head + &lines.collect::<String>() + &per_secret + &errors
 }
 
-/// The most secrets against the fewest, and a start against etcd's, with their bars.
+/// Compares the scaling ratios, and the startup time relative to etcd, with their targets.
 pub(crate) fn verdict(sizes: &[Size]) -> String {
     let mut text = "\n".to_owned();
     for (name, ratio) in gets_ratios(sizes) {
@@ -98,7 +97,7 @@ fn judged(what: &str, ratio: f64, met: bool, side: &str, bar: f64) -> String {
     format!("{what}: {ratio:.2} ({side} {bar:.1}: {})\n", if met { "met" } else { "NOT met" })
 }
 
-/// Everything, with the two ratios.
+/// Returns all results, including the ratios and their targets.
 pub(crate) fn json(args: &ScaleArgs, sizes: &[Size]) -> Value {
     let gets = gets_ratios(sizes).into_iter().map(|(name, ratio)| (name.to_owned(), json!(ratio)));
     json!({
@@ -140,7 +139,6 @@ fn figures_json(figures: &Figures) -> Value {
     })
 }
 
-/// Writes to the standard output.
 pub(crate) fn show(text: &str) -> Result<()> {
     Ok(write!(std::io::stdout().lock(), "{text}")?)
 }
@@ -156,8 +154,8 @@ fn gets_ratios(sizes: &[Size]) -> Vec<(&'static str, f64)> {
     [Front::Grpc, Front::Http].into_iter().filter_map(ratio).collect()
 }
 
-/// The cost of a lookup with each number of secrets, as a multiple of its cost with the fewest: the time of a request
-/// when all clients are busy, and the servers' CPU time.
+/// Returns the cost of each lookup at each size, relative to the smallest size: the time per request at saturation, and
+/// the server CPU time.
 fn lookup_costs(sizes: &[Size]) -> impl Iterator<Item = (usize, usize, Operation, [f64; 2])> {
     let fewest = sizes.iter().min_by_key(|size| size.secrets);
     let more = sizes.iter().filter(move |size| fewest.is_some_and(|fewest| size.secrets > fewest.secrets));
@@ -170,7 +168,7 @@ fn lookup_costs(sizes: &[Size]) -> impl Iterator<Item = (usize, usize, Operation
     })
 }
 
-/// The median of a figure of a lookup.
+/// Returns the median of a metric for a lookup operation.
 fn lookup(figures: &Figures, operation: Operation, of: fn(&Run) -> f64) -> Option<f64> {
     let (_, runs) = figures.lookups.iter().find(|(known, _)| *known == operation)?;
     median(runs.iter().map(of))
@@ -185,7 +183,7 @@ fn rate(figures: &Figures, fronts: &[Front]) -> Option<f64> {
     figure(figures, fronts, |run| run.per_second)
 }
 
-/// The median of a figure of the gets by the first of the fronts that there is.
+/// Returns the median of a metric for gets, using the first measured frontend that is in `fronts`.
 fn figure(figures: &Figures, fronts: &[Front], of: fn(&Run) -> f64) -> Option<f64> {
     let (_, runs) = figures.gets.iter().find(|(front, _)| fronts.contains(front))?;
     median(runs.iter().map(of))

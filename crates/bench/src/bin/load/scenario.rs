@@ -1,4 +1,4 @@
-//! One size of value, one number of clients: all operations, in pairs.
+//! Measures one cell of the benchmark matrix: all operations for one value size and one client count, in paired runs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use crate::resource_usage;
 use crate::sync_calls::SyncCount;
 use crate::target::{Contestant, Front};
 
-/// A pair counts only if the disk syncs faster than this before and after it.
+/// A pair is discarded if the disk's sync latency exceeds this before or after it.
 const SLOW_DISK: Duration = Duration::from_millis(1);
-/// Time before the first pair of an operation.
+/// Warm-up time before an operation's first pair.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// Clients that fill the clusters.
+/// Number of clients that fill the clusters.
 const FILLERS: usize = 64;
 
-/// One measurement.
+/// The results for one value size and client count.
 #[derive(Debug)]
 pub(crate) struct Cell {
     pub(crate) value_bytes: usize,
@@ -30,42 +30,42 @@ pub(crate) struct Cell {
     pub(crate) run: Duration,
     pub(crate) fronts: Vec<Front>,
     pub(crate) operations: Vec<Measured>,
-    /// Of the empty clusters, the filled ones, and after everything.
+    /// Memory use when empty, after filling, and at the end.
     pub(crate) memory: [Memory; 3],
     pub(crate) puts: Puts,
 }
 
-/// Number of puts to each secret, from the first filling to the end. They explain the memory at the end.
+/// Counts the puts between the initial fill and the end. They explain the final memory use.
 #[derive(Clone, Debug)]
 pub(crate) struct Puts {
-    /// By either front.
+    /// Over both gRPC and HTTP.
     pub(crate) conclave: Arc<Order>,
     pub(crate) etcd: Arc<Order>,
-    /// By either front of the other build.
+    /// To the other build, over both gRPC and HTTP.
     pub(crate) other: Arc<Order>,
 }
 
-/// One operation.
+/// The results for one operation.
 #[derive(Debug)]
 pub(crate) struct Measured {
     pub(crate) operation: Operation,
     pub(crate) pairs: Vec<Pair>,
-    /// Pairs that do not count, for the disk was slow.
+    /// Number of pairs discarded because the disk was slow.
     pub(crate) discarded: usize,
-    /// Sync calls of the three servers, a request, in the order of the fronts; empty if they were not counted.
+    /// Sync calls per request across the three servers, in frontend order. Empty if not counted.
     pub(crate) syncs: Vec<f64>,
 }
 
-/// One run of every front.
+/// One run against each frontend.
 #[derive(Debug)]
 pub(crate) struct Pair {
-    /// The slower median of an fdatasync before and after.
+    /// The median fdatasync latency before or after the pair, whichever is higher.
     pub(crate) sync_p50: Duration,
-    /// In the order of the fronts.
+    /// In frontend order.
     pub(crate) runs: Vec<Run>,
 }
 
-/// Measures a cell on clusters of its own.
+/// Measures a cell on fresh clusters.
 pub(crate) async fn measure(plan: &Plan, value_bytes: usize, clients: usize) -> Result<Cell> {
     progress(format_args!("{value_bytes} B, {clients} clients: starting the clusters"))?;
     let clusters = Clusters::start(plan).await?;
@@ -111,7 +111,7 @@ async fn http(clusters: &Clusters, clients: usize) -> Result<Contestant> {
     Contestant::http(&clusters.conclave, clusters.conclave_pids()?, clients).await
 }
 
-/// Makes every secret.
+/// Creates all secrets.
 async fn fill(mut contestant: Contestant, secrets: usize, value: &Arc<str>) -> Result<()> {
     let order = Arc::new(Order::new(secrets));
     let run = driver::drive(&mut contestant, Operation::Create, &order, value, Extent::Once).await?;
@@ -132,7 +132,7 @@ impl Bench<'_> {
             self.run(number, operation, WARM_UP).await?;
         }
         let (mut pairs, mut discarded) = (Vec::new(), 0);
-        // On a disk that stays slow there are fewer pairs, or none and no figures.
+        // If the disk stays slow, give up with fewer pairs, or with none and no results.
         while pairs.len() < self.plan.pairs && discarded <= self.plan.pairs {
             let pair = self.pair(operation, (pairs.len() + discarded) % 2 == 1).await?;
             if pair.sync_p50 <= SLOW_DISK {
@@ -153,8 +153,8 @@ impl Bench<'_> {
         Ok(Measured { operation, pairs, discarded, syncs })
     }
 
-    /// One run for each front, the last one first if that is asked for: what a run leaves to do, such as a checkpoint,
-    /// must not fall on the same one in every pair.
+    /// Runs each frontend once, in reverse order if `backwards`. Alternating the order keeps a run's leftover work,
+    /// such as a checkpoint, from always affecting the same frontend.
     async fn pair(&mut self, operation: Operation, backwards: bool) -> Result<Pair> {
         let before = resource_usage::sync_p50()?;
         let count = self.contestants.len();
@@ -180,7 +180,7 @@ impl Bench<'_> {
             _ => Order::new(self.plan.secrets).into(),
         };
         let run = driver::drive(contestant, operation, &order, &self.value, Extent::During(time)).await?;
-        // The first version came with the secret, and a request more may be under way.
+        // Allow for the initial version and for one more request in flight.
         ensure!(
             self.puts.conclave.turns() / self.plan.secrets + 2 < limits::VERSIONS_PER_SECRET,
             "the secrets have no room for more versions: \

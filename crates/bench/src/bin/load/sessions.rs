@@ -1,4 +1,4 @@
-//! `cargo xtask bench sessions`: what the token of a session costs a get.
+//! Benchmarks the overhead of session tokens on reads: `cargo xtask bench sessions`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,25 +11,25 @@ use crate::driver::{self, Extent, Operation, Order};
 use crate::target::Contestant;
 use crate::{progress, report, scale_report};
 
-/// Time before the first pair.
 const WARM_UP: Duration = Duration::from_secs(1);
 const VALUE_BYTES: usize = 256;
 
-/// Holds gets with the credentials of a session against those with a long-term key, both by HTTP with Signature Version
-/// 4.
+/// Compare reads using session credentials with reads using a long-term key.
+///
+/// Both use HTTP with SigV4.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask bench sessions")]
 pub(crate) struct SessionArgs {
-    /// Requests under way at once.
+    /// Number of concurrent requests.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
     clients: u16,
-    /// Secrets that are read.
+    /// Number of secrets to read.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     secrets: u32,
-    /// Pairs of runs.
+    /// Number of run pairs.
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..=100))]
     pairs: u32,
-    /// Seconds of a run.
+    /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=60))]
     seconds: u64,
 }
@@ -45,7 +45,7 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
         Contestant::session(&clusters.conclave, pids()?, clients).await?,
     ];
     let order = || Arc::new(Order::new(secrets));
-    // The first read of each secret writes its date.
+    // The first read of each secret writes its last-accessed date.
     for operation in [Operation::Create, Operation::Get] {
         driver::drive(&mut contestants[0], operation, &order(), &value, Extent::Once).await?;
     }
@@ -54,7 +54,7 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
     for pair in 0..=args.pairs {
         let time = if pair == 0 { WARM_UP } else { Duration::from_secs(args.seconds) };
         let mut rates = [0.0; 2];
-        // The second one finds a warmer machine, so they take turns.
+        // The second run benefits from a warmer machine, so alternate the order.
         for turn in 0..2 {
             let which = (turn + pair as usize) % 2;
             let run =

@@ -1,4 +1,5 @@
-//! Number of sync calls of the servers, by strace. It slows them down, so nothing else is measured meanwhile.
+//! Counts the servers' sync system calls with strace. Tracing slows the servers down, so nothing else is measured at
+//! the same time.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -9,10 +10,10 @@ use tempfile::NamedTempFile;
 use testkit::process::signal;
 use testkit::{PATIENCE, until};
 
-/// The calls that make what was written durable, or begin to.
+/// The system calls that make writes durable or start writeback.
 const CALLS: [&str; 5] = ["fsync", "fdatasync", "sync_file_range", "msync", "syncfs"];
 
-/// A strace that counts until it is finished.
+/// A running strace that counts sync calls.
 #[derive(Debug)]
 pub(crate) struct SyncCount {
     strace: Child,
@@ -20,7 +21,7 @@ pub(crate) struct SyncCount {
 }
 
 impl SyncCount {
-    /// Attaches to all threads of some processes.
+    /// Attaches to all threads of `pids`.
     pub(crate) fn begin(pids: &[u32]) -> Result<Self> {
         let summary = NamedTempFile::new()?;
         let mut command = Command::new("strace");
@@ -37,7 +38,7 @@ impl SyncCount {
         Ok(count)
     }
 
-    /// Detaches and answers how many calls there were.
+    /// Detaches and returns the number of calls.
     pub(crate) fn finish(mut self) -> Result<u64> {
         signal(self.strace.id(), Signal::INT);
         until("the end of strace", PATIENCE, || Ok(self.strace.try_wait()?))?;
@@ -59,7 +60,7 @@ fn is_traced(pid: u32) -> bool {
     status.lines().any(|line| line.strip_prefix("TracerPid:").is_some_and(|tracer| tracer.trim() != "0"))
 }
 
-/// Adds up the column of calls in strace's table: `% time, seconds, usecs/call, calls, [errors,] syscall`.
+/// Sums the `calls` column of strace's summary: `% time, seconds, usecs/call, calls, [errors,] syscall`.
 fn calls(summary: &str) -> u64 {
     let rows = summary.lines().map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
     let ours = rows.filter(|row| row.last().is_some_and(|name| CALLS.contains(name)));

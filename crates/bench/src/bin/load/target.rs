@@ -1,4 +1,4 @@
-//! The products to measure, and the clients that reach them.
+//! The systems under test and their clients.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,21 +18,21 @@ use crate::driver::{Operation, scatter};
 use crate::etcd::EtcdCluster;
 use crate::etcd_client::EtcdClient;
 
-/// Secrets whose names have one prefix.
+/// Number of secrets that share a name prefix.
 const FAMILY: usize = 10;
 const NO_LOOKUP: &str = "lookups are measured over Conclave's gRPC only";
 
-/// One front of one cluster.
+/// One API of one cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Front {
     Grpc,
     Http,
-    /// The same with the credentials of a session.
+    /// HTTP with temporary session credentials.
     Session,
     Etcd,
-    /// gRPC of another build.
+    /// gRPC against the other build.
     OtherGrpc,
-    /// HTTP of another build.
+    /// HTTP against the other build.
     OtherHttp,
 }
 
@@ -49,7 +49,7 @@ impl Front {
     }
 }
 
-/// A front with its servers, and a way to it for each client. The ways stay open between the runs.
+/// A frontend, its server processes and one client per concurrent request. Connections stay open between runs.
 #[derive(Debug)]
 pub(crate) struct Contestant {
     pub(crate) front: Front,
@@ -58,7 +58,7 @@ pub(crate) struct Contestant {
 }
 
 impl Contestant {
-    /// Conclave's gRPC. Every client goes round all connections, so that every node gets as much as the others.
+    /// Creates gRPC clients for Conclave. Each uses all connections round-robin, so that the nodes get equal load.
     pub(crate) fn grpc(clusters: &Clusters, clients: usize, connections: usize) -> Result<Self> {
         let ids = clusters.conclave.ids()?;
         let channel = |number: usize| clusters.conclave.secrets(ids[number % ids.len()]);
@@ -68,8 +68,8 @@ impl Contestant {
         Ok(Self { front: Front::Grpc, pids: clusters.conclave_pids()?, ways })
     }
 
-    /// Conclave's HTTP/1.1 with Signature Version 4. A connection has one request at a time, so each client has its
-    /// own.
+    /// Creates HTTP/1.1 clients with SigV4 for Conclave. A connection carries one request at a time, so each client has
+    /// its own.
     pub(crate) async fn http(cluster: &Cluster, pids: Vec<u32>, clients: usize) -> Result<Self> {
         let ids = cluster.ids()?;
         let mut ways = Vec::new();
@@ -81,7 +81,7 @@ impl Contestant {
         Ok(Self { front: Front::Http, pids, ways })
     }
 
-    /// The same, with the credentials of a session that the root access key has begun.
+    /// Creates HTTP clients with session credentials obtained with the root access key.
     pub(crate) async fn session(cluster: &Cluster, pids: Vec<u32>, clients: usize) -> Result<Self> {
         let begun = cluster.signed(cluster.ids()?[0])?.sts("GetSessionToken", &[]).await?;
         let (id, secret) = (begun.element("AccessKeyId")?, begun.element("SecretAccessKey")?);
@@ -96,13 +96,13 @@ impl Contestant {
         Ok(contestant)
     }
 
-    /// The same front of another build of Conclave.
+    /// Marks this contestant as belonging to the other build.
     pub(crate) fn of_other_build(mut self) -> Self {
         self.front = if self.front == Front::Grpc { Front::OtherGrpc } else { Front::OtherHttp };
         self
     }
 
-    /// The same clients, who know the ARN of each secret.
+    /// Gives the gRPC clients the ARN of each secret.
     pub(crate) fn knowing(mut self, arns: &Arc<[String]>) -> Self {
         for way in &mut self.ways {
             if let Way::Grpc(way) = way {
@@ -112,7 +112,7 @@ impl Contestant {
         self
     }
 
-    /// etcd, reached as Conclave's gRPC is.
+    /// Creates etcd clients with the same connection layout as Conclave's gRPC clients.
     pub(crate) fn etcd(cluster: &EtcdCluster, clients: usize, connections: usize) -> Result<Self> {
         let channels =
             (0..round(clients, connections)).map(|number| cluster.client(number)).collect::<Result<Vec<_>>>()?;
@@ -121,12 +121,12 @@ impl Contestant {
     }
 }
 
-/// Connections over which a number of clients go.
+/// Returns the number of connections to open for `clients` clients.
 fn round(clients: usize, connections: usize) -> usize {
     connections.min(clients).max(NODES)
 }
 
-/// A client's way to a cluster.
+/// One client of a cluster.
 #[derive(Debug)]
 pub(crate) enum Way {
     Grpc(GrpcWay),
@@ -135,17 +135,17 @@ pub(crate) enum Way {
 }
 
 impl Way {
-    /// One gRPC connection to Conclave.
+    /// Creates a client with a single gRPC connection to Conclave.
     pub(crate) fn grpc(client: SecretsClient<Channel>) -> Self {
         Self::Grpc(GrpcWay { round: Round::new(&[client], 0), arns: Arc::default() })
     }
 
-    /// One connection to etcd.
+    /// Creates a client with a single connection to etcd.
     pub(crate) fn etcd(client: EtcdClient) -> Self {
         Self::Etcd(Round::new(&[client], 0))
     }
 
-    /// Sends a request and waits for its answer, which must say that it was done.
+    /// Sends a request and fails unless the response reports success.
     pub(crate) async fn send(&mut self, operation: Operation, secret: usize, value: &Arc<str>) -> Result<()> {
         let name = name(secret);
         match self {
@@ -160,7 +160,6 @@ impl Way {
     }
 }
 
-/// Connections that are taken in turn.
 #[derive(Debug)]
 pub(crate) struct Round<C> {
     connections: Vec<C>,
@@ -182,7 +181,7 @@ impl<C: Clone> Round<C> {
 #[derive(Debug)]
 pub(crate) struct GrpcWay {
     round: Round<SecretsClient<Channel>>,
-    /// By number of the secret; empty unless they are asked for by them.
+    /// Indexed by secret number. Empty unless secrets are looked up by ARN.
     arns: Arc<[String]>,
 }
 
@@ -191,7 +190,7 @@ impl GrpcWay {
         let (name, client) = (name(secret), self.round.turn());
         match operation {
             Operation::Create => match client.create_secret(requests::create_secret(&name, &token(), value)).await {
-                // By an attempt whose answer was lost.
+                // An earlier attempt succeeded, but its response was lost.
                 Err(status) if status.code() == Code::AlreadyExists => {}
                 created => drop(created?),
             },
@@ -218,7 +217,7 @@ async fn get(client: &mut SecretsClient<Channel>, id: &str, value: &str) -> Resu
     Ok(())
 }
 
-/// ListSecrets of the names with that prefix, in the order that is listed in unless another is asked for.
+/// Builds a ListSecrets request for a name prefix, in the default sort order.
 fn list_by_prefix(prefix: &str) -> ListSecretsRequest {
     let filter = Filter { key: "name".to_owned(), values: vec![prefix.to_owned()] };
     ListSecretsRequest { filters: vec![filter], ..ListSecretsRequest::default() }
@@ -227,7 +226,7 @@ fn list_by_prefix(prefix: &str) -> ListSecretsRequest {
 #[derive(Debug)]
 pub(crate) struct HttpWay {
     signer: SignedClient,
-    /// Absent after a request without an answer.
+    /// `None` after a request that got no response.
     connection: Option<SignedConnection>,
 }
 
@@ -255,21 +254,17 @@ impl HttpWay {
     }
 }
 
-/// The name of a secret: in a family with a prefix of its own, which is nothing like those of others, as if it were
-/// drawn.
+/// Returns a secret's name. Each family of secrets has its own pseudorandom prefix.
 fn name(secret: usize) -> String {
     format!("{}{}", family(secret), secret % FAMILY)
 }
 
-/// The beginning of the names of a secret's family, and of no others.
+/// Returns the name prefix that is unique to a secret's family.
 fn family(secret: usize) -> String {
     format!("bench/{:016x}/", scatter((secret / FAMILY) as u64))
 }
 
-/// The ARNs of so many secrets, by their numbers.
-///
-/// # Errors
-/// When one is not there.
+/// Returns the ARNs of the first `secrets` secrets, indexed by number. Fails if one is missing.
 pub(crate) async fn arns(cluster: &Cluster, secrets: usize) -> Result<Arc<[String]>> {
     let mut client = cluster.secrets(cluster.ids()?[0])?;
     let mut by_name = HashMap::new();
@@ -286,7 +281,7 @@ pub(crate) async fn arns(cluster: &Cluster, secrets: usize) -> Result<Arc<[Strin
     Ok(arns.context("a secret is not listed")?.into())
 }
 
-/// A fresh ClientRequestToken, as SDKs make them.
+/// Generates a ClientRequestToken, as the SDKs do.
 fn token() -> String {
     Uuid::new_v4().to_string()
 }

@@ -1,12 +1,12 @@
-//! The measuring part of `cargo xtask bench network`: what a cluster of five does on a bad network.
+//! Benchmarks a five-node cluster under network faults: `cargo xtask bench network`.
 //!
-//! * `minority`: the leader and another node are cut off together. How long `/readyz` takes to say on each node that
-//!   there is no quorum, and that there is one again.
-//! * `slow-leader`: all that the leader sends and gets arrives late. How many writes a second are acknowledged before
-//!   and after, by clients of which each knows one node.
+//! * `minority`: partitions the leader and one other node from the rest. Measures how long each node's `/readyz` takes
+//!   to report the loss of quorum and its return.
+//! * `slow-leader`: delays all traffic to and from the leader. Measures acknowledged writes per second before and
+//!   after, with each client pinned to one node.
 //!
-//! It needs root, and ends by itself. Its network leads nowhere else. The logs of the nodes go to the directory that
-//! `CONCLAVE_KEEP_LOGS` names, if it does.
+//! The benchmark requires root and exits on its own. Its network is isolated. If `CONCLAVE_KEEP_LOGS` is set, the
+//! nodes' logs are copied to that directory.
 
 mod namespaces;
 
@@ -27,17 +27,17 @@ use tonic::transport::Channel;
 use namespaces::Lab;
 
 const NODES: u64 = 5;
-/// Clients of each node.
+/// Number of writers per node.
 const WRITERS: u64 = 2;
-/// Time for everything to be as it always is.
+/// Time for the cluster to reach a steady state.
 const CALM: Duration = Duration::from_secs(5);
-/// Pause between two looks at `/readyz`, and time for an answer.
+/// Interval between `/readyz` probes, and the timeout of each.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
 const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Writes of one client, however fast they are.
+/// Maximum number of writes per client.
 const MOST_WRITES: u64 = 100_000;
 
-/// Measures a cluster of five in network namespaces.
+/// Benchmark a five-node cluster under network faults, using network namespaces.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask bench network")]
 struct Args {
@@ -47,25 +47,25 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Cuts off the leader and another node, together.
+    /// Partition the leader and one other node from the rest.
     Minority {
-        /// Seconds that they are cut off.
+        /// Duration of the partition, in seconds.
         #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=600))]
         seconds: u64,
     },
-    /// Delays all that the leader sends and gets.
+    /// Delay all traffic to and from the leader.
     SlowLeader {
-        /// Milliseconds for a round trip.
+        /// Round-trip time, in milliseconds.
         #[arg(long, default_value_t = 450, value_parser = clap::value_parser!(u64).range(2..=5_000))]
         round_trip_ms: u64,
-        /// Seconds before the delay, and again with it.
+        /// Seconds to measure before the delay, and again with it.
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=600))]
         seconds: u64,
     },
-    /// Writes through the nodes of the environment; a line for each acknowledgement.
+    /// Write to the endpoints in the environment, printing a line per acknowledgement.
     #[command(hide = true)]
     Write { seconds: u64 },
-    /// Looks at `/readyz` of one node; a line for each change.
+    /// Poll a node's `/readyz`, printing a line per change.
     #[command(hide = true)]
     Look { address: String, authority: PathBuf, seconds: u64 },
 }
@@ -77,7 +77,7 @@ async fn main() -> Result<()> {
         Task::Look { address, authority, seconds } => look(&address, &authority, Duration::from_secs(seconds)).await,
         task => tokio::select! {
             done = tokio::task::spawn_blocking(move || measure(&task)) => done?,
-            // The runtime waits for the measurement, which takes its network down.
+            // On shutdown the runtime waits for the measurement, which tears down its network.
             _ = tokio::signal::ctrl_c() => bail!("interrupted"),
         },
     }
@@ -160,7 +160,7 @@ fn slow_leader(lab: &Lab, round_trip: Duration, part: Duration) -> Result<()> {
     show(format_args!("node {} leads", lab.leader()?))
 }
 
-/// Makes secrets with [`WRITERS`] clients for each endpoint, each through that node alone.
+/// Creates secrets with [`WRITERS`] clients per endpoint, each pinned to that node.
 async fn write(time: Duration) -> Result<()> {
     let variable = |name| std::env::var(name).with_context(|| format!("{name} is not set"));
     let file = |name| anyhow::Ok(fs::read(variable(name)?)?);
@@ -171,7 +171,7 @@ async fn write(time: Duration) -> Result<()> {
             let client = Client::builder().endpoints([endpoint]).ca_pem(&ca).identity_pem(&certificate, &key);
             let (client, name) = (client.connect()?, format!("network/{}/{writer}", endpoint.replace(':', "/")));
             writers.spawn(async move {
-                // A secret takes only so many versions a day.
+                // Create new secrets, because each secret accepts a limited number of versions per day.
                 for number in 0..MOST_WRITES {
                     let new = CreateSecret::new(format!("{name}/{number}")).value(SecretValue::string("1"));
                     if client.create_secret(new).await.is_ok() {
@@ -182,7 +182,7 @@ async fn write(time: Duration) -> Result<()> {
             });
         }
     }
-    // A request that is under way then does not count.
+    // Requests still in flight at the deadline are not counted.
     match tokio::time::timeout(time, writers.join_all()).await {
         Ok(ended) => ended.into_iter().collect(),
         Err(_) => Ok(()),
@@ -211,7 +211,7 @@ async fn show_changes(channel: Channel) -> Result<()> {
     }
 }
 
-/// A program that writes a time and something else in each line. It is read all the time, so that it never waits.
+/// A child process that prints timestamped lines. A thread drains its output so that it never blocks.
 struct Recorded {
     child: Child,
     lines: JoinHandle<std::io::Result<Vec<String>>>,
@@ -225,7 +225,7 @@ fn start(mut command: Command) -> Result<Recorded> {
 }
 
 impl Recorded {
-    /// Waits for its end.
+    /// Waits for the process to exit and returns its lines with their timestamps.
     fn lines(mut self) -> Result<Vec<(u64, String)>> {
         let lines = self.lines.join().map_err(|_| anyhow!("the reader panicked"))??;
         self.child.wait()?;

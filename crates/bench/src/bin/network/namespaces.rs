@@ -1,7 +1,7 @@
-//! A cluster on a network of its own: each node in a network namespace, all of them on one bridge.
+//! A cluster on an isolated network: one network namespace per node, all connected to one bridge.
 //!
-//! The bridge is in a namespace too, and no interface leads out of it. So a fault of the links affects nothing else on
-//! the machine. Everything ends with the [`Lab`].
+//! The bridge has its own namespace with no interface to the outside, so injected network faults cannot affect the rest
+//! of the machine. Dropping the [`Lab`] removes everything.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -15,20 +15,20 @@ use tempfile::TempDir;
 use testkit::process::{Program, signal};
 use testkit::{PATIENCE, until};
 
-/// The path of `ip`.
+/// The `PATH` in which to find `ip`.
 const SEARCH_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
-/// The bridge that all nodes are on at first, and one for nodes that are cut off.
+/// The bridge that all nodes start on, and the bridge for partitioned nodes.
 const LAN: &str = "lan";
 const ISLAND: &str = "island";
-/// The bridge behind the slow link, and the ends of that link.
+/// The bridge behind the slow link, and the two ends of that link.
 const SLOW: &str = "slow";
 const NEAR: &str = "near";
 const FAR: &str = "far";
-/// The place of the clients on the network.
+/// The clients' host number on the network.
 const CLIENTS: u64 = 100;
 
 pub(crate) struct Lab {
-    /// The beginning of the names of its namespaces.
+    /// The name prefix of the lab's namespaces.
     prefix: String,
     dir: TempDir,
     binary: PathBuf,
@@ -37,7 +37,7 @@ pub(crate) struct Lab {
 }
 
 impl Lab {
-    /// Makes the network, the cluster and its nodes, as the operator's guide does.
+    /// Creates the network and sets up the cluster as the manual describes.
     pub(crate) fn start(binary: PathBuf, count: u64) -> Result<Self> {
         let prefix = format!("conclave-{}", std::process::id());
         let dir = TempDir::with_prefix("conclave-network-")?;
@@ -51,12 +51,12 @@ impl Lab {
         1..=self.count
     }
 
-    /// `host:port` of a node's client port.
+    /// Returns the `host:port` of a node's client port.
     pub(crate) fn client_address(id: u64) -> String {
         format!("{}:7400", address(id))
     }
 
-    /// The authority of the nodes' certificates.
+    /// Returns the path of the CA certificate that signed the nodes' certificates.
     pub(crate) fn authority(&self) -> PathBuf {
         self.dir.path().join("operator/client-ca.pem")
     }
@@ -114,12 +114,12 @@ impl Lab {
         Ok(())
     }
 
-    /// The status of the cluster, as the clients see it.
+    /// Returns the cluster status as seen from the clients' namespace.
     fn status(&self) -> Result<Value> {
         Ok(serde_json::from_str(&self.conclave(&["cluster", "status", "--output", "json"])?)?)
     }
 
-    /// The leader.
+    /// Waits for a leader and returns its ID.
     pub(crate) fn leader(&self) -> Result<u64> {
         until("a leader", PATIENCE, || {
             // The command fails while there is no quorum.
@@ -129,12 +129,12 @@ impl Lab {
         })
     }
 
-    /// Cuts nodes off from all others and from the clients. They still reach each other.
+    /// Partitions nodes from the other nodes and the clients. They can still reach each other.
     pub(crate) fn cut_off(&self, ids: &[u64]) -> Result<()> {
         ids.iter().try_for_each(|id| self.plug(*id, ISLAND))
     }
 
-    /// Puts a node back on the common bridge.
+    /// Reconnects nodes to the main bridge.
     pub(crate) fn heal(&self, ids: &[u64]) -> Result<()> {
         ids.iter().try_for_each(|id| self.plug(*id, LAN))
     }
@@ -143,7 +143,8 @@ impl Lab {
         self.ip(&["-n", &self.namespace("hub"), "link", "set", &port(id), "master", bridge])
     }
 
-    /// Delays everything between a node and the others, each way. Kernels without netem have it done by vde.
+    /// Delays all traffic between a node and the rest by `one_way` in each direction. Uses VDE, because the kernel may
+    /// lack netem.
     pub(crate) fn delay(&self, id: u64, one_way: Duration) -> Result<()> {
         let hub = self.namespace("hub");
         for (tap, bridge) in [(NEAR, SLOW), (FAR, LAN)] {
@@ -164,12 +165,13 @@ impl Lab {
         self.plug(id, SLOW)
     }
 
-    /// A program in the namespace of a node.
+    /// Returns a command that runs in a node's namespace.
     pub(crate) fn command_at(&self, id: u64, program: &Path) -> Command {
         self.command_in(&id.to_string(), program)
     }
 
-    /// A program where the clients are, with what the command line and the Rust client look for in the environment.
+    /// Returns a command that runs in the clients' namespace, with the environment that the CLI and the Rust client
+    /// need.
     pub(crate) fn client_command(&self, program: &Path) -> Command {
         let operator = self.dir.path().join("operator");
         let endpoints: Vec<String> = self.ids().map(Self::client_address).collect();
@@ -204,7 +206,7 @@ impl Lab {
         Ok(())
     }
 
-    /// Ends what still runs in a namespace of ours, and the namespace.
+    /// Kills the remaining processes in one of the lab's namespaces and deletes it.
     fn remove(&self, place: &str) -> Result<()> {
         let namespace = self.namespace(place);
         let mut ip = Program::new("ip", self.dir.path()).command();
@@ -220,7 +222,7 @@ impl Drop for Lab {
     fn drop(&mut self) {
         let places = self.ids().chain([CLIENTS]).map(|place| place.to_string()).chain(["hub".to_owned()]);
         for place in places {
-            // One that was not made yet.
+            // The namespace may not have been created yet.
             let _missing = self.remove(&place);
         }
         for node in &mut self.nodes {

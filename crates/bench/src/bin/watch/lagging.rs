@@ -1,4 +1,4 @@
-//! Watchers that are far behind: `cargo xtask bench watch behind`.
+//! Benchmarks watchers that have fallen far behind: `cargo xtask bench watch behind`.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -19,15 +19,15 @@ use uuid::Uuid;
 use super::{NODES, name, next};
 
 const SECRETS: u32 = 10_000;
-/// Secrets that change while nobody watches.
+/// Number of secrets that change while the watcher is disconnected.
 const CHANGED: u32 = 1_000;
-/// Changes of the secret of a slow watcher.
+/// Number of changes to the slow watcher's secret.
 const FLOOD: u32 = 100_000;
-/// Pause of that watcher between two events, while the changes go on.
+/// How long the slow watcher pauses between events while the changes continue.
 const SLOW: Duration = Duration::from_secs(1);
 const LAST: &str = "the last change";
 
-/// The events of a watch up to `Synced`.
+/// The events that a watch delivered before `Synced`.
 #[derive(Default)]
 struct Told {
     changed: Vec<String>,
@@ -61,7 +61,7 @@ pub(super) async fn run() -> Result<()> {
     slow_watcher().await
 }
 
-/// A watcher takes one event a second while its secret changes all the time.
+/// Measures a watcher that consumes one event per second while its secret changes continuously.
 async fn slow_watcher() -> Result<()> {
     let cluster = Cluster::start(1)?;
     let pid = cluster.node(1)?.pid;
@@ -71,7 +71,7 @@ async fn slow_watcher() -> Result<()> {
         call(&cluster, 0..FLOOD, |number| describe(&number.to_string())).await?;
         Ok((resident(pid)? as f64 - before as f64) / 1e6)
     };
-    // The first flood fills the caches of the node.
+    // The first flood warms the node's caches.
     flood().await?;
     let alone = flood().await?;
 
@@ -101,7 +101,7 @@ fn is_last(event: &Event) -> bool {
     changed.secret.as_ref().is_some_and(|secret| secret.description.as_deref() == Some(LAST))
 }
 
-/// Watches until the watcher knows everything, and leaves the request so that it goes on from there.
+/// Watches until the watcher is in sync, and updates `request` to resume from that point.
 async fn catch_up(cluster: &Cluster, request: &mut WatchSecretsRequest) -> Result<Told> {
     let mut stream = cluster.secrets(1)?.watch_secrets(request.clone()).await?.into_inner();
     let mut told = Told::default();

@@ -1,9 +1,9 @@
-//! The cost of watches, and how soon they tell: `cargo xtask bench watch`.
+//! Benchmarks the overhead and notification latency of watches: `cargo xtask bench watch`.
 //!
-//! Each watcher has a connection of its own. First each watches another secret, and puts to all these secrets are
-//! counted in pairs of runs, with the watchers and without them, each in turn first, so that other work of the machine
-//! slows both. Then all watch one secret. The time from the beginning of a put until each watcher knows is shown beside
-//! the time of such a put without watchers.
+//! Each watcher has its own connection. First, each watches a different secret, and put throughput on those secrets is
+//! measured with and without the watchers. The runs are paired, in alternating order, so that background load affects
+//! both. Then all watch the same secret, and the time from the start of a put until each watcher is notified is shown
+//! next to the put latency without watchers.
 
 mod lagging;
 
@@ -27,41 +27,41 @@ use tonic::transport::Channel;
 use uuid::Uuid;
 
 const NODES: usize = 3;
-/// Versions that a secret may have: the runs put more to each than the usual quota allows in a day.
+/// The versions-per-secret quota, raised because the runs exceed the default daily limit.
 const VERSIONS: u64 = 1_000;
-/// Pause between two changes of the secret that all watch.
+/// Interval between changes to the shared secret.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The least rate of puts with watchers, as a part of the rate without.
+/// Minimum put throughput with watchers, as a fraction of the throughput without.
 const RATE_BAR: f64 = 0.8;
-/// The most milliseconds until 99 of 100 watchers know of a change.
+/// Maximum p99 notification latency, in milliseconds.
 const TOLD_BAR: f64 = 250.0;
 
-/// Measures puts with and without watchers, and the time until watchers know of a change.
+/// Measure the overhead of watchers on puts, and their notification latency.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench watch")]
 struct Args {
     #[command(subcommand)]
     other: Option<Other>,
-    /// Watchers.
+    /// Number of watchers.
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     watchers: u32,
-    /// Pairs of runs.
+    /// Number of run pairs.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     pairs: u32,
-    /// Seconds of a run.
+    /// Duration of each run, in seconds.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Puts under way at once.
+    /// Number of concurrent puts.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     clients: u32,
-    /// Changes of the secret that all watch.
+    /// Number of changes to the secret that all watchers share.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     changes: u32,
 }
 
 #[derive(Clone, Copy, Debug, Subcommand)]
 enum Other {
-    /// Shows what watchers get that are far behind.
+    /// Show what watchers receive after falling far behind.
     Behind,
 }
 
@@ -79,7 +79,7 @@ async fn run(args: &Args) -> Result<()> {
         return Box::pin(lagging::run()).await;
     }
     ensure!(args.clients <= args.watchers, "--clients is more than --watchers: each client needs a secret");
-    // Each watcher needs a socket here.
+    // Each watcher needs a socket in this process.
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
 
@@ -158,7 +158,7 @@ async fn put(client: &mut SecretsClient<Channel>, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Puts to all secrets for the time of a run; how many in a second.
+/// Writes to all secrets for one run and returns the puts per second.
 async fn puts(clients: &[SecretsClient<Channel>], args: &Args) -> Result<f64> {
     let (run, began) = (Duration::from_secs(args.seconds), Instant::now());
     let puts = Arc::new(AtomicU32::new(0));
@@ -181,24 +181,24 @@ async fn puts(clients: &[SecretsClient<Channel>], args: &Args) -> Result<f64> {
     Ok(f64::from(puts.load(Ordering::Relaxed)) / began.elapsed().as_secs_f64())
 }
 
-/// The same while each secret has a watcher.
+/// Measures puts per second with one watcher on each secret.
 async fn watched_puts(cluster: &Cluster, clients: &[SecretsClient<Channel>], args: &Args) -> Result<f64> {
     let _watchers = Watchers::begin(cluster, args.watchers, name).await?;
     puts(clients, args).await
 }
 
-/// Watchers under way. They end when this is dropped.
+/// A set of running watchers, which stop when it is dropped.
 struct Watchers {
     count: u32,
-    /// Times at which watchers were told of a change.
+    /// The times at which watchers received a change.
     told: UnboundedReceiver<Instant>,
     _tasks: JoinSet<Result<()>>,
-    /// The connections.
+    /// Keeps the connections open.
     _clients: Vec<SecretsClient<Channel>>,
 }
 
 impl Watchers {
-    /// Begins watches over all nodes, each of the secret that `name` gives for its number.
+    /// Starts `count` watches, spread over all nodes. `name` maps each watcher's number to its secret.
     async fn begin(cluster: &Cluster, count: u32, name: impl Fn(u32) -> String) -> Result<Self> {
         let ids = cluster.ids()?;
         let (tell, told) = unbounded_channel();
@@ -214,7 +214,7 @@ impl Watchers {
         Ok(Self { count, told, _tasks: tasks, _clients: clients })
     }
 
-    /// Waits until each watcher was told of one change. Returns the times.
+    /// Waits for one notification per watcher and returns the arrival times.
     async fn told(&mut self) -> Result<Vec<Instant>> {
         let mut times = Vec::new();
         for _ in 0..self.count {
@@ -241,7 +241,7 @@ fn ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-/// The figure that so many of a hundred do not exceed.
+/// Returns the nearest-rank percentile `hundredths`.
 fn quantile(mut figures: Vec<f64>, hundredths: usize) -> f64 {
     figures.sort_unstable_by(f64::total_cmp);
     let at = (figures.len() * hundredths).div_ceil(100).saturating_sub(1);

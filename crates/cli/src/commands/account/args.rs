@@ -1,4 +1,4 @@
-//! `conclave account`.
+//! Arguments of `conclave account`.
 
 use clap::Subcommand;
 
@@ -6,38 +6,42 @@ use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AccountCommand {
-    /// Makes an account, and prints the access key of its root, which cannot be shown again.
+    /// Create an account and print its root access key.
+    ///
+    /// The key is shown only once.
     Create {
-        /// Name of the account.
+        /// Account name.
         name: String,
-        /// The id, twelve digits that no account has or has had [default: drawn].
+        /// Twelve-digit account ID that has never been used [default: random].
         #[arg(long, value_name = "ID")]
         account_id: Option<String>,
-        /// Asks nothing; at a terminal the command wants a confirmation when an account has that name.
+        /// Skip the confirmation prompt, which a terminal shows if the name is already in use.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the accounts beside the first one, those that were purged too.
+    /// List all accounts except the first, including purged ones.
     List {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Closes an account: its users and its root are refused from now on. Its data is destroyed when the window ends.
+    /// Close an account.
+    ///
+    /// Its users and root user lose access immediately. Its data is destroyed at the end of the recovery window.
     Close {
-        /// Id of the account, or its name if no other account has that name.
+        /// Account ID, or account name if it is unique.
         #[arg(value_name = "ACCOUNT")]
         account: String,
-        /// Days in which it can be opened again, 7 to 90 [default: 90].
+        /// Days during which the account can be reopened, 7 to 90 [default: 90].
         #[arg(long, value_name = "DAYS")]
         window_in_days: Option<i64>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Opens an account again within its window, with all that it had.
+    /// Reopen a closed account, with all its data, during its recovery window.
     Reopen {
-        /// Id of the account, or its name if no other account has that name.
+        /// Account ID, or account name if it is unique.
         #[arg(value_name = "ACCOUNT")]
         account: String,
         #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `conclave account`.
+//! `conclave account`: tenant account management.
 
 pub(crate) mod args;
 
@@ -15,12 +15,10 @@ use super::{block_on, connect};
 use crate::output::{Output, Table};
 use crate::prompt;
 
-/// The status of an account that can be used.
 const OPEN: &str = "OPEN";
-/// The status of an account of which only the id is left.
+/// Status of an account whose data has been destroyed; only its ID remains.
 const PURGED: &str = "PURGED";
 
-/// Runs a command on accounts.
 pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
@@ -65,7 +63,7 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
     }))
 }
 
-/// Asks a person who makes an account of a name that there is: the first command may have succeeded after all.
+/// Asks for confirmation if an open account has this name, since an earlier attempt may have succeeded.
 async fn may_be_a_second_one(name: &str, accounts: &Accounts) -> anyhow::Result<()> {
     let listed = list(accounts).await?;
     match listed.iter().find(|account| account.name == name && account.status == OPEN) {
@@ -74,7 +72,7 @@ async fn may_be_a_second_one(name: &str, accounts: &Accounts) -> anyhow::Result<
     }
 }
 
-/// The id of an account. It was named by its id or, if no other account has it, by its name.
+/// Resolves an account ID or a unique account name to an ID.
 async fn id_of(account: String, accounts: &Accounts) -> anyhow::Result<String> {
     if !account.is_empty() && account.bytes().all(|byte| byte.is_ascii_digit()) {
         return Ok(account);

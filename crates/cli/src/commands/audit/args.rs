@@ -1,4 +1,4 @@
-//! `conclave audit`.
+//! Arguments of `conclave audit`.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use crate::parser::values::age;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
-    /// Finds events, the newest first: who has asked for what, and what came of it.
+    /// Search audit events, newest first.
     Lookup {
         #[command(flatten)]
         events: EventArgs,
-        /// Greatest number of events.
+        /// Maximum number of events.
         #[arg(long, value_name = "N", default_value_t = 100)]
         max_items: usize,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Prints events as they happen, until it is stopped.
+    /// Stream audit events until interrupted.
     Tail {
         #[command(flatten)]
         events: EventArgs,
@@ -31,31 +31,31 @@ pub(crate) enum AuditCommand {
     Proof(TrailCommand),
 }
 
-/// The events that are asked for: those that fit all options.
+/// Event filters. An event must match all of them.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct EventArgs {
-    /// The operation, such as `GetSecretValue` or `secretsmanager:GetSecretValue`.
+    /// Operation, such as `GetSecretValue` or `secretsmanager:GetSecretValue`.
     #[arg(long, value_name = "NAME")]
     pub(crate) event: Option<String>,
-    /// The caller: a user or session name, `root`, an ARN, or a name from the WHO column.
+    /// Caller: a user or session name, `root`, an ARN, or a name from the WHO column.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
-    /// The object, such as a secret: its name or ARN.
+    /// Name or ARN of a resource, such as a secret.
     #[arg(long, value_name = "NAME")]
     pub(crate) resource: Option<String>,
-    /// The access key of the caller.
+    /// Caller's access key ID.
     #[arg(long, value_name = "ID")]
     pub(crate) access_key: Option<String>,
-    /// The service, such as `kms`.
+    /// Service, such as `kms`.
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,
-    /// The error code as a client or a record shows it, such as `AccessDeniedException`; `*` for any.
+    /// Error code as shown by a client or an audit record, such as `AccessDeniedException`; `*` matches any error.
     #[arg(long, value_name = "CODE")]
     pub(crate) error: Option<String>,
-    /// Greatest age of the events: 30m, 12h or 7d [default: 90d, and for `tail` only new ones].
+    /// Maximum event age, such as 30m, 12h or 7d [default: 90d; new events only for `tail`].
     #[arg(long, value_name = "AGE", value_parser = age)]
     pub(crate) since: Option<Duration>,
-    /// Events of all accounts, for operators of the cluster.
+    /// Include events from all accounts (cluster operators only).
     #[arg(long)]
     pub(crate) all_accounts: bool,
 }

@@ -1,4 +1,4 @@
-//! Turns the options of `audit lookup` into a search. Each option accepts every name that Conclave shows for a thing.
+//! Translates `audit lookup` options into a search. Each option accepts any form of a name that Conclave displays.
 
 use std::time::SystemTime;
 
@@ -9,10 +9,10 @@ use serde_json::Value;
 use super::args::EventArgs;
 use super::{members, moment};
 
-/// A search, with the conditions that the server cannot check.
+/// A search request, plus the conditions that the server cannot evaluate.
 pub(super) struct Filter {
     pub(super) request: SearchEventsRequest,
-    /// A caller that is named in full, not by a bare user or session name.
+    /// A qualified caller name, as opposed to a bare user or session name.
     caller: Option<String>,
 }
 

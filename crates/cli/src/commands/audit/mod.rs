@@ -1,4 +1,4 @@
-//! `conclave audit`, and questions about the use of secrets that the audit trail answers.
+//! `conclave audit`, and the audit trail queries behind the secret access reports.
 
 pub(crate) mod args;
 mod filter;
@@ -20,19 +20,18 @@ use super::{block_on, connect};
 use crate::OpenBarrier;
 use crate::output::{Output, Table, stdio, warn};
 
-/// Events of a page.
+/// Events per page.
 const PAGE: i32 = 1_000;
-/// Event of a look for events.
+/// Name of the event that a search itself records.
 const LOOK: &str = "SearchEvents";
-/// Pause between two looks for new events.
+/// Interval between polls for new events.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Time by which the clocks of the nodes, and the events of a request under way, may be late.
+/// Allowance for clock skew between nodes and for events of in-flight requests.
 const LATE: Duration = Duration::from_secs(5);
 
-/// Age beyond which the server finds no events.
+/// Maximum age of the events that the server can search.
 const SEARCHABLE: Duration = Duration::from_hours(90 * 24);
 
-/// Runs a command on the audit trail.
 pub(crate) fn run(command: AuditCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
     block_on(async move {
         match command {
@@ -76,7 +75,7 @@ async fn lookup(client: &Client, asked: &EventArgs, most: usize) -> anyhow::Resu
     Ok((found, truncated))
 }
 
-/// Visits all matching events, newest first. Holds no more than a page of them.
+/// Visits all matching events, newest first, buffering at most one page.
 pub(super) async fn each(client: &Client, asked: &EventArgs, take: impl FnMut(Event)) -> anyhow::Result<()> {
     each_of(client, &Filter::new(asked, SystemTime::now()), usize::MAX, take).await.map(drop)
 }
@@ -99,7 +98,7 @@ pub(super) async fn covers(client: &Client, since: Duration) -> anyhow::Result<b
     Ok(is_complete)
 }
 
-/// Returns true if it has warned.
+/// Warns and returns true if `since` exceeds the searchable period.
 fn warn_if_too_old(since: Option<Duration>) -> bool {
     let is_too_old = since.is_some_and(|since| since > SEARCHABLE);
     if is_too_old {
@@ -133,17 +132,17 @@ fn moment(at: SystemTime) -> Timestamp {
     Timestamp::from_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Prints events in the order in which they happen. Events of different nodes may come a little late, so the last
-/// seconds are looked at again.
+/// Prints events in chronological order as they arrive. Events from different nodes can arrive slightly late, so each
+/// poll re-reads the last few seconds.
 ///
-/// Times are those of the events. The clock of this machine may be ahead, and no event would be new by it.
+/// Uses event timestamps rather than the local clock. If the local clock were ahead, no event would appear new.
 async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Result<()> {
     let mut filter = Filter::new(&asked, SystemTime::now());
     warn_if_too_old(asked.since);
     let mut printed = BTreeSet::new();
     let since = asked.since.unwrap_or_default();
     let mut from = newest(client, asked.all_accounts).await?.map(|newest| before(newest, since));
-    // Without an age, the events of the first look are old.
+    // Without `--since`, the first poll returns only past events, which are not printed.
     let mut is_new = asked.since.is_some();
     loop {
         let newest = newest(client, asked.all_accounts).await?;
@@ -153,7 +152,7 @@ async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Resu
         let mut out = stdio::stdout();
         for event in found.iter().rev() {
             seen.insert(event.event_id.clone());
-            // The looks of this command are events too.
+            // Skip the events that polling itself generates.
             let is_look = asked.event.is_none() && event.event_name == LOOK;
             if !is_new || printed.contains(&event.event_id) || is_look {
                 continue;
@@ -171,25 +170,24 @@ async fn tail(client: &Client, asked: EventArgs, output: Output) -> anyhow::Resu
     }
 }
 
-/// Time of the newest event, by the clock of the node that has it. A look is an event itself, so that the next one finds
-/// a new event.
+/// Returns the time of the newest event, by the clock of the node that recorded it. Each search is itself recorded, so
+/// the next call always finds a newer event.
 async fn newest(client: &Client, all_accounts: bool) -> anyhow::Result<Option<Timestamp>> {
     let request = SearchEventsRequest { max_results: Some(1), all_accounts, ..SearchEventsRequest::default() };
     let page = client.audit().search_events(request).await?;
     Ok(page.events.first().and_then(|event| from_wire_time(event.event_time.as_ref()?)))
 }
 
-/// The moment that is so long before another one.
 fn before(moment: Timestamp, age: Duration) -> Timestamp {
     Timestamp::from_millis(moment.as_millis().saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)))
 }
 
-/// The members of an event's record.
+/// Parses an event's JSON record.
 pub(super) fn members(event: &Event) -> Value {
     serde_json::from_str(&event.cloud_trail_event).unwrap_or_default()
 }
 
-/// Time, caller, event, object and error. Names are unique only within an account.
+/// Returns the time, caller, event, resource and error columns. Caller names are unique only within an account.
 fn cells(event: &Event, with_account: bool) -> [String; 5] {
     let members = members(event);
     let time = members["eventTime"].as_str().unwrap_or_default().to_owned();

@@ -21,15 +21,17 @@ use crate::connection::Connection;
 use crate::error::Different;
 use crate::output::{Output, warn};
 
-/// First word of a line with an anchor, and the number of its words.
+/// First word of an anchor line.
 const ANCHOR: &str = "conclave-anchor-1";
 const ANCHOR_WORDS: usize = 9;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TrailCommand {
-    /// Verify that no audit record was changed or removed. Exits 1 on a fault, and 3 if there are only known gaps.
+    /// Verify that no audit record was changed or removed.
+    ///
+    /// Exits 1 if verification fails, and 3 if there are only known gaps.
     Verify(Box<VerifyArgs>),
-    /// Prints what the cluster remembers of the trail: signed lines, to be kept elsewhere.
+    /// Print the audit trail's signed anchors, to store outside the cluster.
     Anchors {
         #[command(flatten)]
         connection: Connection,
@@ -38,13 +40,13 @@ pub(crate) enum TrailCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
-    /// A copy of a node's folder `audit`, to be verified without the cluster.
+    /// Verify a copy of a node's `audit` directory, without the cluster.
     #[arg(long, value_name = "DIR", requires = "config")]
     pub(crate) offline: Option<PathBuf>,
-    /// Lines of `conclave audit anchors` that the copy is compared with.
+    /// Saved output of `conclave audit anchors` to check the copy against.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) anchors: Option<PathBuf>,
-    /// The configuration of a node, whose keyring opens the copy.
+    /// Configuration of a node whose keyring decrypts the copy.
     #[arg(long, value_name = "FILE", requires = "offline")]
     pub(crate) config: Option<PathBuf>,
     /// A new file for the records in the clear, in the form of `deploy/docs/reference/audit-format.md`.
@@ -57,7 +59,6 @@ pub(crate) struct VerifyArgs {
     pub(crate) connection: Connection,
 }
 
-/// Runs a command that proves the audit trail.
 pub(crate) async fn run(command: TrailCommand, output: Output, open: OpenBarrier) -> anyhow::Result<()> {
     match command {
         TrailCommand::Verify(args) => {
@@ -79,7 +80,7 @@ pub(crate) async fn run(command: TrailCommand, output: Output, open: OpenBarrier
     }
 }
 
-/// Verifies a copy of a node's trail, whose barrier terms `open` gets out of the node's keyring.
+/// Verifies a copy of a node's audit trail. `open` loads the barrier keys from the node's keyring.
 fn offline(copy: &Path, args: &VerifyArgs, open: OpenBarrier) -> anyhow::Result<NodeTrail> {
     let (barrier, days) = open(args.config.as_deref().context("--config is missing")?)?;
     let anchors = match &args.anchors {
@@ -99,7 +100,7 @@ fn offline(copy: &Path, args: &VerifyArgs, open: OpenBarrier) -> anyhow::Result<
     Ok(NodeTrail { id: node.0, result: Ok(chains.into_iter().map(chain).collect()) })
 }
 
-/// A file of the user's own. One that is there is not replaced.
+/// Creates a file with mode 0600. Fails if it already exists.
 fn new_file(path: &Path) -> anyhow::Result<File> {
     let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     opened.with_context(|| format!("cannot make {}", path.display()))
@@ -111,7 +112,7 @@ fn anchors(text: &str, barrier: &Barrier) -> anyhow::Result<Vec<Anchor>> {
         let mut document: Value = serde_json::from_str(text).context("it is not valid JSON")?;
         serde_json::from_value(document["anchors"].take()).context("it has no list `anchors`")?
     } else {
-        // Files that were appended to each other have a byte-order mark in the middle.
+        // Concatenated files can have a byte-order mark in the middle.
         text.replace("\r\n", "\n").split(['\n', '\r']).map(|line| line.replace('\u{feff}', "")).collect()
     };
     let numbered = (1..).zip(&lines).filter(|(_, line)| !line.trim().is_empty());

@@ -1,4 +1,4 @@
-//! `conclave backup`.
+//! Arguments of `conclave backup`.
 
 use std::path::PathBuf;
 
@@ -11,9 +11,9 @@ use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Makes a backup of the whole cluster, encrypted, and reads it back.
+    /// Create and verify an encrypted backup of the whole cluster.
     Create {
-        /// A directory of this machine, `s3://bucket/prefix`, or `-` for stdout.
+        /// Local directory, `s3://bucket/prefix`, or `-` for stdout.
         #[arg(long, value_name = "DIR|s3://...|-")]
         to: String,
         #[command(flatten)]
@@ -21,9 +21,11 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Reads a backup to its end, and with something that opens it looks at everything in it. It needs no cluster.
+    /// Verify a backup's integrity.
+    ///
+    /// Given unseal credentials, also decrypts and checks every record. Does not need a running cluster.
     Check {
-        /// The backup.
+        /// Backup to verify.
         #[arg(value_name = "FILE|s3://...")]
         file: String,
         #[command(flatten)]
@@ -31,9 +33,9 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         store: StoreArgs,
     },
-    /// Lists the backups of a place, or those that the schedule keeps.
+    /// List the backups at a destination, or the scheduled backups.
     List {
-        /// A directory of this machine, or `s3://bucket/prefix` [default: the place of the schedule].
+        /// Local directory or `s3://bucket/prefix` [default: the schedule's destination].
         #[arg(value_name = "DIR|s3://...")]
         place: Option<String>,
         #[command(flatten)]
@@ -41,15 +43,16 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lets what opens the cluster today open an older backup too. Against a thief of the old keys only new backups
-    /// help, and the end of the old ones.
+    /// Rewrap a backup so that the current unseal keys can decrypt it.
+    ///
+    /// This does not protect against stolen old keys. For that, create new backups and delete the old ones.
     Rewrap {
-        /// The backup, which is replaced.
+        /// Backup file to rewrite in place.
         file: PathBuf,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Has the cluster make backups by itself.
+    /// Manage scheduled backups.
     #[command(subcommand)]
     Schedule(ScheduleCommand),
 }

@@ -1,4 +1,4 @@
-//! Keyrings that are opened where the command runs, with what its caller has.
+//! Unseals keyrings locally, with key material that the user supplies.
 
 use std::path::{Path, PathBuf};
 
@@ -14,10 +14,10 @@ use types::report::with_causes;
 use crate::commands::seal::args::AttendedArgs;
 use crate::prompt::{self, Shares};
 
-/// Providers that may open a backup.
+/// The root key providers to unseal a backup with.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct OpeningArgs {
-    /// The keyfile that has opened the cluster on the day of the backup.
+    /// Keyfile that unsealed the cluster when the backup was taken
     #[arg(long, value_name = "FILE")]
     pub(crate) keyfile: Option<PathBuf>,
     #[command(flatten)]
@@ -25,15 +25,15 @@ pub(crate) struct OpeningArgs {
 }
 
 impl OpeningArgs {
-    /// Returns whether there is any provider.
+    /// Returns whether at least one provider was specified.
     pub(crate) const fn is_given(&self) -> bool {
         self.keyfile.is_some() || self.attended.with_passphrase > 0 || self.attended.with_shares
     }
 
-    /// Opens the barrier terms of a backup.
+    /// Unseals the barrier key terms of a backup.
     ///
     /// # Errors
-    /// The reason, with the providers that would open it.
+    /// The error lists the providers that can unseal the backup.
     pub(crate) fn open(&self, backup: &BackupHeader) -> anyhow::Result<Barrier> {
         let providers = self.providers(&backup.keyring)?;
         let refs: Vec<&dyn RootKeyProvider> = providers.iter().map(|provider| &**provider).collect();
@@ -60,10 +60,10 @@ impl OpeningArgs {
     }
 }
 
-/// Opens the keyring of a backup with the first provider that can.
+/// Unseals a backup's keyring with the first provider that works.
 ///
 /// # Errors
-/// The reason, with the providers that would open it.
+/// The error lists the providers that can unseal the backup.
 pub fn unseal(backup: &BackupHeader, providers: &[&dyn RootKeyProvider]) -> anyhow::Result<Unsealed> {
     backup.keyring.unseal(providers).map_err(|error| match &error {
         UnsealError::NoProvider { configured, .. } if !configured.is_empty() => {
@@ -73,10 +73,7 @@ pub fn unseal(backup: &BackupHeader, providers: &[&dyn RootKeyProvider]) -> anyh
     })
 }
 
-/// Reads a keyfile that nobody else can read.
-///
-/// # Errors
-/// A file that is none, or is open to others.
+/// Reads a keyfile, rejecting one that other users can access.
 pub fn keyfile(path: &Path) -> anyhow::Result<Keyfile> {
     files::must_be_private(path)?;
     Ok(Keyfile::open(path)?)

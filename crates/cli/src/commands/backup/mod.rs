@@ -1,4 +1,4 @@
-//! `conclave backup`.
+//! `conclave backup`: creating, verifying, listing and rewrapping backups.
 
 pub(crate) mod args;
 pub mod keyring;
@@ -36,17 +36,16 @@ use crate::output::{Output, Table, note, stdio};
 
 pub(super) use crate::output::format::size;
 
-/// The place that stands for stdout.
+/// Destination that means stdout.
 const STDOUT: &str = "-";
-/// Bytes that are read from a file at once.
+/// Read buffer size.
 const READ_BYTES: usize = 256 << 10;
 
-/// Runs a command on backups.
 pub(crate) fn run(command: BackupCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
             BackupCommand::Create { to, store, connection } => {
-                // The place first: a backup that has nowhere to go costs the cluster something.
+                // Resolve the destination first, so that an invalid one does not waste the cluster's work.
                 let place = if to == STDOUT { None } else { Some(place(&to, &store)?) };
                 create(&connect(&connection)?, place, output).await
             }
@@ -76,7 +75,7 @@ async fn create(client: &Client, place: Option<Place>, output: Output) -> anyhow
         let made = to_stdout(backup, &progress).await?;
         drop(progress);
         let text = made.lines(secrets, began.elapsed(), "written to its end").join("\n");
-        // The output is the backup.
+        // Stdout carries the backup, so report on stderr.
         note(&text);
         return Ok(());
     };
@@ -88,7 +87,7 @@ async fn create(client: &Client, place: Option<Place>, output: Output) -> anyhow
     })
 }
 
-/// The pieces of a backup for a place, which wants the reason if they end early.
+/// Streams a backup's chunks to a destination, passing on the error if the stream fails.
 fn pieces(backup: Backup) -> Pieces {
     let next = |backup: Option<Backup>| async move {
         let mut backup = backup?;
@@ -101,7 +100,7 @@ fn pieces(backup: Backup) -> Pieces {
     stream::unfold(Some(backup), next).boxed()
 }
 
-/// Counts the pieces, and announces the read-back after the last one.
+/// Reports bytes written, and announces verification after the last chunk.
 fn with_progress(pieces: Pieces, progress: &Progress) -> Pieces {
     let (meter, announce) = (progress.meter().clone(), progress.deferred_phase("reading it back"));
     let end = stream::poll_fn(move |_| {
@@ -111,7 +110,6 @@ fn with_progress(pieces: Pieces, progress: &Progress) -> Pieces {
     pieces.inspect_ok(move |piece| meter.add(piece.len())).chain(end).boxed()
 }
 
-/// A backup that was made.
 struct Made {
     name: BackupName,
     header: BackupHeader,
@@ -141,7 +139,7 @@ impl Made {
     }
 }
 
-/// Writes a backup to stdout, and compares its hash on the way: it cannot be read back.
+/// Writes a backup to stdout. It cannot be read back, so its hash is verified while streaming.
 async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Made> {
     let mut out = stdio::raw_stdout();
     let (mut hash, mut bytes, mut header, mut last) = (Sha256::new(), 0, None, Bytes::new());
@@ -156,7 +154,7 @@ async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Ma
         last = piece;
     }
     out.flush()?;
-    // The last piece is the end of the file, and the last bytes of that are the hash of everything before them.
+    // The last chunk is the file trailer, which ends with the hash of all preceding bytes.
     let end = last.len().checked_sub(32).filter(|_| last.len() == BACKUP_END_BYTES);
     let (before, told) = last.split_at(end.context("the backup is cut short")?);
     hash.update(before);
@@ -165,7 +163,7 @@ async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Ma
     Ok(Made { name: BackupName::of(&header), header, bytes })
 }
 
-/// Reads a backup to its end. With a barrier it opens all records, and counts the secrets.
+/// Reads a whole backup. Given an encryption barrier, also decrypts every record and counts the secrets.
 fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(BackupSum, Option<u64>)> {
     let Some(barrier) = barrier else { return Ok((backup.finish()?, None)) };
     let mut secrets = 0;
@@ -215,7 +213,7 @@ async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Outp
     })
 }
 
-/// A line of a listing.
+/// A row in a backup listing.
 struct Row {
     name: String,
     /// The error, if the file is unreadable.

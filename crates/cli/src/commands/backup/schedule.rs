@@ -1,4 +1,4 @@
-//! `conclave backup schedule`.
+//! `conclave backup schedule`: scheduled backups.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -26,45 +26,46 @@ const KEEP_OUTSIDE: &str = "keep the credentials of the store, and what opens th
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScheduleCommand {
-    /// Sets place and times. The first backup begins at once.
+    /// Set the backup destination and schedule.
+    ///
+    /// The first backup starts immediately.
     Set {
-        /// A directory that all nodes share, such as a mounted one, or `s3://bucket/prefix`.
+        /// Directory shared by all nodes, such as a network mount, or `s3://bucket/prefix`.
         #[arg(long, value_name = "DIR|s3://...")]
         to: String,
-        /// Times of full backups as a cron expression, in UTC: `cron(30 2 * * ? *)` or `30 2 * * *` for 02:30 every day.
+        /// Cron schedule for full backups, in UTC: `cron(30 2 * * ? *)` or `30 2 * * *` for 02:30 daily.
         #[arg(long, value_name = "EXPRESSION", required_unless_present = "every")]
         full: Option<String>,
-        /// Longest time between two backups, such as 5m or 12h. With --full, the backups between the full ones are
-        /// increments.
+        /// Maximum interval between backups, such as 5m or 12h. With --full, the backups in between are incremental.
         #[arg(long, value_name = "TIME", value_parser = age)]
         every: Option<Duration>,
-        /// Time for which backups are kept. Of those that are older than a day, the last full one of each day is.
+        /// Retention period. Beyond one day, only the last full backup of each day is retained.
         #[arg(long, value_name = "TIME", value_parser = age, default_value = "30d")]
         keep: Duration,
-        /// The secret with the access key for the store: JSON with `access_key_id` and `secret_access_key`.
+        /// Secret that holds the S3 credentials, as JSON with `access_key_id` and `secret_access_key`.
         #[arg(long, value_name = "ID")]
         credentials_secret: Option<String>,
-        /// URL of a store that is not AWS's own.
+        /// Endpoint URL of an S3-compatible store.
         #[arg(long, value_name = "URL")]
         endpoint_url: Option<String>,
-        /// The region of the store.
+        /// S3 region.
         #[arg(long, value_name = "R")]
         s3_region: Option<String>,
-        /// Authorities that the store's certificate is of, PEM [default: those that the nodes' systems trust].
+        /// CA certificates for verifying the S3 endpoint (PEM) [default: each node's system trust store].
         #[arg(long, value_name = "FILE")]
         s3_ca: Option<PathBuf>,
-        /// Put the bucket name into the path of URLs (the default) or into the host name.
+        /// Put the bucket name in the URL path (the default) or in the host name.
         #[arg(long, value_name = "STYLE", value_parser = ["path", "virtual"])]
         s3_addressing_style: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows the schedule, the last backup, and what opens the kept ones.
+    /// Show the schedule, the last backup and the keys needed to decrypt retained backups.
     Show {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Ends the schedule. The backups stay.
+    /// Remove the schedule, keeping existing backups.
     Remove {
         #[command(flatten)]
         connection: Connection,

@@ -1,4 +1,4 @@
-//! The places of backups that commands name: directories, and buckets with the settings of AWS's tools.
+//! Resolves backup locations given on the command line: directories, and S3 buckets that use the AWS tools' settings.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,18 +10,18 @@ use types::report::Usage;
 use crate::connection::Environment;
 use crate::connection::aws::OfStore;
 
-/// Options of commands that may read or write a bucket.
+/// Options for commands that can access an S3 bucket.
 #[derive(Clone, Debug, Default, Args)]
 pub struct StoreArgs {
-    /// Profile of AWS's tools that has address, region and access key of the store [default: what `aws s3` would take].
+    /// AWS profile with the object store's endpoint, region and access key [default: same as `aws s3`]
     #[arg(long, value_name = "NAME")]
     pub(crate) s3_profile: Option<String>,
 }
 
-/// Splits the address of a file or object into its directory or prefix, and its name.
+/// Splits a file path or object URL into its directory or prefix, and its name.
 ///
 /// # Errors
-/// [`Usage`] if the address names a whole bucket or ends with a slash, and as for [`place`].
+/// Returns [`Usage`] if the URL names a whole bucket or ends with a slash, or if [`place`] fails.
 pub fn locate(address: &str, options: &StoreArgs) -> anyhow::Result<(Place, PathBuf)> {
     if !Place::is_bucket(address) {
         return Ok(Place::of_file(Path::new(address)));
@@ -31,10 +31,10 @@ pub fn locate(address: &str, options: &StoreArgs) -> anyhow::Result<(Place, Path
     Ok((place(prefix, options)?, name.into()))
 }
 
-/// The place that a command names.
+/// Resolves an address to a directory or a bucket.
 ///
 /// # Errors
-/// [`Usage`] for an address that is none, and for settings that cannot be read.
+/// Returns [`Usage`] if the address is invalid or the AWS settings cannot be read.
 pub fn place(address: &str, options: &StoreArgs) -> anyhow::Result<Place> {
     if !Place::is_bucket(address) {
         return Ok(Place::Directory(Path::new(address).to_owned()));
@@ -52,7 +52,7 @@ pub fn place(address: &str, options: &StoreArgs) -> anyhow::Result<Place> {
         );
     }
     let store = Store { endpoint, region, authorities, addressing_style, proxies: net::Proxies::from_env() };
-    // The caller has named the store.
+    // The user chose this endpoint, so no egress restrictions apply.
     let bucket = Bucket::new(address, &store, credentials, Arc::new(|_: &str, _| true));
     Ok(Place::Bucket(Arc::new(bucket.map_err(|error| Usage(error.to_string()))?)))
 }

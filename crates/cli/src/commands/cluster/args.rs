@@ -8,90 +8,101 @@ use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Shows every member, also those that cannot be reached.
+    /// Show the quorum and the status of every node, including unreachable ones.
     Status {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Forces a checkpoint on every node.
+    /// Force a checkpoint on every node.
     Snapshot {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows each node's state digest and applied index.
+    /// Show each node's state digest and applied index.
     Digest {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Adds a node and makes it a voter once it has caught up. Doing it again is harmless.
+    /// Add a node to the cluster.
+    ///
+    /// The node becomes a voter once it has caught up. The command is idempotent.
     AddNode {
-        /// The node's id.
+        /// Node ID.
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         id: u64,
-        /// Port for the other nodes, 7401 unless you chose another.
+        /// Peer address of the node; the standard port is 7401.
         #[arg(long, value_name = "HOST:PORT")]
         peer_addr: String,
-        /// Port for clients, 7400 unless you chose another.
+        /// Client address of the node; the standard port is 7400.
         #[arg(long, value_name = "HOST:PORT")]
         client_addr: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes a node out of the cluster for good: its id is not given again. Doing it again is harmless.
+    /// Permanently remove a node from the cluster.
+    ///
+    /// Its ID cannot be reused. The command is idempotent.
     RemoveNode {
-        /// The node's id.
+        /// Node ID.
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         id: u64,
-        /// Asks nothing; at a terminal the command wants a confirmation when it leaves one node alone, and for an id
-        /// that is no member's.
+        /// Skip the confirmation prompt, which a terminal shows if only one node would remain or the ID is not a
+        /// member.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Hands leadership to another voter, before maintenance of the leader's machine for example.
+    /// Transfer leadership to another voter.
+    ///
+    /// Use this before maintenance on the leader's machine, for example.
     TransferLeader {
-        /// The next leader [default: the voter that is least behind].
+        /// ID of the new leader [default: the most up-to-date voter].
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         id: Option<u64>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Has a cluster that was restored from a backup rotate secrets and remove what is due again. Secrets whose values
-    /// are not taken at their databases any more are named and rotated anew.
+    /// Resume rotations and scheduled deletions after a restore.
+    ///
+    /// Secrets whose values their databases no longer accept are listed and rotated again.
     Resume {
-        /// Asks nothing; at a terminal the command lists the deletions that are due, and wants a confirmation.
+        /// Skip the confirmation prompt, which a terminal shows with the list of due deletions.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows how far an upgrade of the nodes is, and decides how long there is a way back.
+    /// Track a rolling upgrade and control the downgrade window.
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
-    /// Shows the certificates of all nodes, their ends, and who renews them. Ends with status 1 when one ends within 14
-    /// days and nothing will renew it.
+    /// List node certificates and their expiry dates.
+    ///
+    /// Also shows how each one is renewed. Exits 1 if a certificate expires within 14 days and will not be renewed
+    /// automatically.
     Certificates {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Changes the authorities that sign the certificates of the nodes.
+    /// Manage the CAs that sign node and server certificates.
     #[command(subcommand)]
     Authority(AuthorityCommand),
-    /// Changes the authorities whose clients the nodes take.
+    /// Manage the CAs trusted for client certificates.
     #[command(subcommand)]
     ClientCa(ClientCaCommand),
-    /// Shows the quotas: how many there may be of something.
+    /// List resource quotas.
     Quotas {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Gives a quota another value. What is there stays, also if it is more, but the next new version of a secret drops
-    /// the versions above the quota that have no label.
+    /// Change a quota.
+    ///
+    /// Existing resources are kept even if they exceed the new quota. However, writing a new version of a secret
+    /// removes its unlabeled versions above the quota.
     SetQuota {
-        /// Name of the quota, as `cluster quotas` shows it.
+        /// Quota name, as shown by `cluster quotas`.
         name: String,
-        /// New value, within the bounds that `cluster quotas` shows.
+        /// New value, within the range shown by `cluster quotas`.
         value: u64,
         #[command(flatten)]
         connection: Connection,

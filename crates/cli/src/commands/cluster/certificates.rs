@@ -20,15 +20,18 @@ use crate::output::Output;
 use crate::output::format::{date, day};
 
 const DAY: Duration = Duration::from_hours(24);
-/// Time before its end from which a certificate that nothing renews is a failure.
+/// A certificate that expires within this period and is not being renewed fails the check.
 const LAST_DAYS: Duration = Duration::from_hours(14 * 24);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuthorityCommand {
-    /// Gives a cluster that was made by an older release the authority of the operator's directory, so that its nodes
-    /// renew their certificates by themselves.
+    /// Import a CA from the operator directory into the cluster.
+    ///
+    /// Lets the nodes of a cluster created by an older release renew their certificates automatically.
     Import(AuthorityArgs),
-    /// Puts a new authority in the place of the present one. The nodes get new certificates at once, without a restart.
+    /// Replace a CA with a new one.
+    ///
+    /// Nodes get new certificates immediately, without a restart.
     Rotate {
         /// Stop trusting the previous CA (automatic for `node`). For `server`, this rewrites client-ca.pem, which you
         /// must then distribute to clients.
@@ -41,21 +44,21 @@ pub(crate) enum AuthorityCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct AuthorityArgs {
-    /// The certificates that it signs.
+    /// CA to change.
     pub(crate) authority: SignedBy,
-    /// The operator's directory [default: the one with the file of CONCLAVE_CA].
+    /// Operator directory [default: the directory containing the CONCLAVE_CA file].
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) connection: Connection,
 }
 
-/// The certificates that an authority signs.
+/// Selects a CA by the kind of certificate it signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum SignedBy {
-    /// The certificates by which nodes know each other.
+    /// Signs the certificates that nodes use to authenticate each other.
     Node,
-    /// The certificates of the ports for clients.
+    /// Signs the server certificates presented on client ports.
     Server,
 }
 
@@ -70,25 +73,27 @@ impl SignedBy {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCaCommand {
-    /// Has all nodes take clients of one more authority.
+    /// Trust an additional client CA on all nodes.
     Add(ClientCaArgs),
-    /// Has no node take clients of an authority any more, whatever its own file says. Their connections end.
+    /// Stop trusting a client CA on all nodes.
+    ///
+    /// Overrides each node's own CA file and closes the affected clients' connections.
     Remove(ClientCaArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ClientCaArgs {
-    /// The certificate of the authority, PEM.
+    /// CA certificate (PEM).
     #[arg(value_name = "FILE")]
     pub(crate) certificate: PathBuf,
     #[command(flatten)]
     pub(crate) connection: Connection,
 }
 
-/// Shows the certificates of all nodes.
+/// Lists the certificates of all nodes.
 ///
 /// # Errors
-/// Also when one ends soon and nothing will renew it.
+/// Fails if a certificate expires soon and will not be renewed automatically.
 pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> {
     let (all, now) = (client.certificates().await?, SystemTime::now());
     output.print(&all_json(&all), |out| write_all(out, &all))?;
@@ -97,13 +102,13 @@ pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Returns whether a certificate ends soon that an operator renews, or a node that should have done so a day ago.
+/// Returns whether a certificate expires soon and either needs manual renewal or is a day past its automatic renewal.
 fn is_forgotten(certificate: &NodeCertificate, now: SystemTime) -> bool {
     let is_renewed = certificate.renews_ms.is_some_and(|renews| at(renews) + DAY > now);
     !is_renewed && at(certificate.ends_ms) < now + LAST_DAYS
 }
 
-/// Changes the authority of nodes or of client ports.
+/// Imports, rotates or drops the node CA or the server CA.
 pub(crate) async fn authority(command: AuthorityCommand, output: Output) -> anyhow::Result<()> {
     match command {
         AuthorityCommand::Import(args) => import(args, output).await,
@@ -214,7 +219,7 @@ fn tell(status: &AuthorityStatus, output: Output) -> anyhow::Result<()> {
     })
 }
 
-/// Changes the authorities whose clients the nodes take.
+/// Adds or removes a trusted client CA.
 pub(crate) async fn client_ca(command: ClientCaCommand, output: Output) -> anyhow::Result<()> {
     let (ClientCaArgs { certificate, connection }, trusted) = match command {
         ClientCaCommand::Add(args) => (args, true),
@@ -273,7 +278,7 @@ fn write_all(out: &mut dyn Write, all: &ClusterCertificates) -> io::Result<()> {
     })
 }
 
-/// Says how far the change to an authority is, while the one before it counts too.
+/// Reports the progress of a CA rotation while the previous CA is still trusted.
 fn write_authority(out: &mut dyn Write, status: &AuthorityStatus) -> io::Result<()> {
     let AuthorityStatus { authority, former, waits_for, .. } = status;
     if former.is_none() {

@@ -1,4 +1,4 @@
-//! `conclave cluster`.
+//! `conclave cluster`: status, membership and quotas.
 
 pub(crate) mod args;
 mod certificates;
@@ -21,16 +21,15 @@ use crate::output::format::told_time;
 use crate::output::{Output, warn};
 use crate::prompt;
 
-/// Time for a node that is to be added to answer clients. It may be starting just now.
+/// How long to wait for a new node's client port, since the node may still be starting.
 const START_TIME: Duration = Duration::from_secs(3);
-/// Pause between two looks at it.
+/// Interval between probes of a new node.
 const LOOK_PAUSE: Duration = Duration::from_millis(200);
-/// The word of TLS for a certificate that the authority of client ports has not issued.
+/// TLS error for a certificate that the server CA did not issue.
 const NOT_FOR_CLIENTS: &str = "UnknownIssuer";
 const ONE_IS_LEFT: &str =
     "One node is left: when it is lost, everything is lost. Add others with `conclave cluster add-node`.";
 
-/// Runs a command on the cluster.
 pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
@@ -79,11 +78,10 @@ pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()>
     }))
 }
 
-/// The answer to a change of the members.
+/// Adds a diagnosis to a failed membership change.
 ///
-/// # Errors
-/// The reason why it was not made, or that its outcome is unknown. The client only knows how its last attempt ended, at
-/// whatever node, so the members are asked whether they have a quorum.
+/// The client only knows how its last attempt ended, on an arbitrary node, so this asks the cluster whether it has a
+/// quorum.
 async fn settled<T>(answer: Result<T, client::Error>, client: &Client) -> anyhow::Result<T> {
     let error = match answer {
         Ok(answer) => return Ok(answer),
@@ -102,7 +100,7 @@ async fn settled<T>(answer: Result<T, client::Error>, client: &Client) -> anyhow
     Err(error.into())
 }
 
-/// Says why the members can change nothing, if it is for want of a quorum.
+/// Explains why the cluster has no quorum, or returns `None` if it has one.
 fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
     let away = nodes.iter().filter_map(|NodeStatus { id, address, facts }| match facts {
         None => Some(format!("node {id} at {address} does not answer")),
@@ -120,11 +118,13 @@ fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
     })
 }
 
-/// Looks whether the node answers at the address that the members and `operator unseal` will have of it.
+/// Checks that the node responds at the client address that the cluster and `operator unseal` will use.
+///
+/// An address that is unreachable from here may still work for clients, so that case only warns, or asks for
+/// confirmation on a terminal.
 ///
 /// # Errors
-/// Another node or program answers there. An address that cannot be reached from here may be reached by the clients, so
-/// a script is only told, and a person is asked.
+/// Fails if a different node or service responds.
 async fn clients_reach(id: u64, address: &str, connection: &Connection) -> anyhow::Result<()> {
     let deadline = Instant::now() + START_TIME;
     let mut answer = seal::node_at(address, connection).await?;
@@ -152,8 +152,11 @@ async fn clients_reach(id: u64, address: &str, connection: &Connection) -> anyho
     }
 }
 
-/// Looks whether a node is a member, and asks a person before an id is used up or one node is left alone. `None` where
-/// it is not known: the caller may be allowed to remove a node and not to see the cluster.
+/// Returns whether the node is a member. If `asks` is set, confirms before retiring an unused ID or leaving a single
+/// node.
+///
+/// Returns `None` if membership is unknown: the caller may be allowed to remove nodes but not to read the cluster
+/// status.
 async fn look_before_removal(id: u64, asks: bool, client: &Client) -> anyhow::Result<Option<bool>> {
     let nodes = match client.cluster_status().await {
         Ok(status) => status.nodes,
@@ -168,7 +171,7 @@ async fn look_before_removal(id: u64, asks: bool, client: &Client) -> anyhow::Re
     Ok(Some(is_member))
 }
 
-/// The question to a person before a node is removed, if there is one.
+/// Returns the confirmation prompt for a removal, if it needs one.
 fn question(id: u64, is_member: bool, members: usize) -> Option<String> {
     if !is_member {
         return Some(format!(
@@ -179,7 +182,7 @@ fn question(id: u64, is_member: bool, members: usize) -> Option<String> {
     (members == 2).then(|| ONE_IS_LEFT.to_owned())
 }
 
-/// Takes a removed node out of the operator's `env` that the authority lies beside, if there is one; the file.
+/// Removes a node from the operator's `env` file next to the CA file, if there is one, and returns its path.
 fn without_node(id: u64, connection: &Connection) -> Option<PathBuf> {
     let noted = operator::take_out(connection.ca.as_deref()?, NodeId(id));
     noted.unwrap_or_else(|error| {
@@ -188,10 +191,10 @@ fn without_node(id: u64, connection: &Connection) -> Option<PathBuf> {
     })
 }
 
-/// Prints the members.
+/// Prints the status of every member.
 ///
 /// # Errors
-/// Also if no node has a quorum.
+/// Fails if no node has a quorum.
 async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
     let ClusterHealth { status, without_quorum, held, backups, .. } = client.cluster_health().await?;
     let node = |node: &NodeStatus| {
@@ -204,7 +207,7 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
     let backups_told = backups.as_ref().map(backups_json);
     let serving = status.nodes.iter().filter(|node| node.facts.as_ref().is_some_and(|facts| !facts.sealed));
     let (members, available) = (status.nodes.len(), serving.clone().count());
-    // The nodes' own verdict decides: the list also has learners, and a busy node may miss one status request.
+    // Trust each node's own quorum report: the list includes learners, and a busy node may miss one status request.
     let has_quorum = serving.clone().any(|node| !without_quorum.contains(&node.id));
     let json = json!({
         "cluster_id": status.cluster_id,

@@ -1,4 +1,4 @@
-//! `conclave cluster resume`.
+//! `conclave cluster resume`: resumes rotations and deletions after a restore.
 
 use std::io::{self, Write};
 
@@ -10,10 +10,10 @@ use crate::connection::Connection;
 use crate::output::Output;
 use crate::prompt;
 
-/// Secrets that one call has rotated anew.
+/// Maximum number of secrets to rotate per request.
 const ROTATED_AT_ONCE: usize = 100;
 
-/// Lists the deletions that are due, asks a person about them, and ends the hold of a restored cluster.
+/// Lists due deletions, asks for confirmation and releases the restored cluster's hold.
 pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let client = connect(connection)?;
     let hold = client.cluster_hold().await?;
@@ -39,7 +39,7 @@ async fn resume(client: &Client, epoch: u64, trial: &RotationTrial) -> anyhow::R
     Ok(())
 }
 
-/// The question to a person, if anything is removed for good.
+/// Returns the confirmation prompt, if anything would be permanently deleted.
 fn question(hold: &ClusterHold) -> Option<String> {
     let mut text = String::new();
     for deletion in &hold.due {

@@ -1,4 +1,4 @@
-//! `conclave cluster upgrade`.
+//! `conclave cluster upgrade`: shows and controls the cluster version (level).
 
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
@@ -11,37 +11,40 @@ use crate::commands::connect;
 use crate::connection::Connection;
 use crate::output::Output;
 
-/// Time for the nodes to write their files anew, once a level was taken back.
+/// How long to wait for the nodes to rewrite their files after the level is reverted.
 const REWRITE_TIME: Duration = Duration::from_mins(10);
-/// Pause between two questions whether they have.
+/// Interval between progress checks.
 const ASK_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
-    /// Shows the level of the cluster, the release of each node, and the node that is next.
+    /// Show the cluster version (level), each node's release and the next node to upgrade.
     Status {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Keeps the level, and with it the way back to the release before, until `finalize`.
+    /// Hold the cluster version (level) until `finalize`, so that a downgrade stays possible.
     Hold {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Raises the level now, and not a day after the last node was upgraded. The release before is refused from then
-    /// on.
+    /// Raise the cluster version (level) now.
+    ///
+    /// Otherwise it is raised one day after the last node is upgraded. Nodes running the previous release are rejected
+    /// from then on.
     Finalize {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes the level back, if nothing needs it, so that the release before can be installed again.
+    /// Lower the cluster version (level) to allow a downgrade.
+    ///
+    /// Works only if nothing depends on the current version. You can then reinstall the previous release.
     Revert {
         #[command(flatten)]
         connection: Connection,
     },
 }
 
-/// Runs a command on the level of the cluster.
 pub(crate) async fn run(command: UpgradeCommand, output: Output) -> anyhow::Result<()> {
     let status = match command {
         UpgradeCommand::Status { connection } => connect(&connection)?.upgrade_status().await?,
@@ -52,10 +55,10 @@ pub(crate) async fn run(command: UpgradeCommand, output: Output) -> anyhow::Resu
     output.print(&status_json(&status), |out| write_status(out, &status))
 }
 
-/// Takes the level of the cluster back, and waits until the files of all nodes are free of it.
+/// Lowers the cluster's level, and waits until no node has files that need the higher one.
 async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
     let status = client.upgrade_status().await?;
-    // The last way back may not be at its end.
+    // A previous revert may be unfinished.
     let level = if with_files_above(&status).next().is_some() { status.level + 1 } else { status.level };
     let begun = Instant::now();
     loop {
@@ -72,7 +75,7 @@ async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
     }
 }
 
-/// Nodes whose files need a higher level than that of the cluster.
+/// Returns the nodes whose files need a higher level than the cluster's.
 fn with_files_above(status: &UpgradeStatus) -> impl Iterator<Item = u64> {
     known(status).filter(move |(_, levels)| levels.in_files > status.level).map(|(id, _)| id)
 }
@@ -81,12 +84,12 @@ fn known(status: &UpgradeStatus) -> impl Iterator<Item = (u64, &KnownLevels)> {
     status.nodes.iter().filter_map(|node| Some((node.id, node.result.as_ref().ok()?)))
 }
 
-/// The newest level that a node knows.
+/// Returns the highest level that any node supports.
 fn newest(status: &UpgradeStatus) -> u32 {
     known(status).map(|(_, levels)| levels.newest).max().unwrap_or(status.level)
 }
 
-/// The node that is to be upgraded next, if one is behind the others.
+/// Returns the next node to upgrade, if any is behind the others.
 fn next(status: &UpgradeStatus) -> Option<u64> {
     known(status).find(|(_, levels)| levels.newest < newest(status)).map(|(id, _)| id)
 }
@@ -132,7 +135,7 @@ fn write_status(out: &mut dyn Write, status: &UpgradeStatus) -> io::Result<()> {
     })
 }
 
-/// The releases with the nodes that run them, in the order of the nodes.
+/// Describes each release and the nodes that run it, in node order.
 fn releases(status: &UpgradeStatus) -> Vec<String> {
     let mut groups: Vec<(String, Vec<u64>)> = Vec::new();
     let mut silent = Vec::new();

@@ -1,10 +1,10 @@
-//! `conclave completions`, and the answers to the scripts that it prints.
+//! `conclave completions`, and the completion requests that its scripts send.
 //!
-//! A script asks this program for each completion, so names of secrets are offered too. The scripts are those of
-//! `clap_complete`, with two additions:
+//! The scripts invoke this binary for every completion, so they can offer secret names too. They come from
+//! `clap_complete`, with two changes:
 //!
-//! * bash completes the names of files itself, as only bash quotes them rightly;
-//! * zsh may load the script from its function path.
+//! * bash completes file names itself, because only bash quotes them correctly;
+//! * zsh can autoload the script from its function path.
 
 pub(crate) mod names;
 
@@ -20,29 +20,29 @@ use clap_complete::env::{CompleteEnv, Shells};
 use crate::output::stdio;
 use crate::parser::help::command as command_line;
 
-/// The variable by which a script asks for completions; its value is the shell.
+/// Environment variable that marks a completion request. Its value is the shell's name.
 const VARIABLE: &str = "CONCLAVE_COMPLETE";
 const PROGRAM: &str = "conclave";
 const BASH: &str = "bash";
 
-/// Runs the function at once when zsh has loaded the script to complete the first word.
+/// Runs the completer immediately when zsh autoloads the script for the first completion.
 const LOADED_BY_ZSH: &str = r#"if [ "$funcstack[1]" = "_conclave" ]; then _clap_dynamic_completer_conclave "$@"; fi"#;
 
-/// Answers a shell that completes a command line, and ends the process then.
+/// Handles a shell's completion request and exits. Returns if this process is not such a request.
 pub(crate) fn answer() {
     let Some(shell) = env::var_os(VARIABLE) else { return };
     let word = env::args_os().next_back().unwrap_or_default();
     CompleteEnv::with_factory(|| offered(command_line(), &shell, &word)).var(VARIABLE).complete();
 }
 
-/// The command line, with only what fits the word.
+/// Restricts the command definition to the candidates that suit `word`.
 fn offered(command: Command, shell: &OsStr, word: &OsStr) -> Command {
     let is_option = word.as_encoded_bytes().starts_with(b"-");
     let is_path = |hint| matches!(hint, ValueHint::AnyPath | ValueHint::FilePath | ValueHint::DirPath);
     let fitting = |argument: Arg| {
         let is_file_of_bash = shell == BASH && is_path(argument.get_value_hint());
         let argument = if is_file_of_bash { argument.value_hint(ValueHint::Other) } else { argument };
-        // A hidden argument is offered only where no other one fits.
+        // Hidden arguments are offered only when nothing else matches.
         let is_hidden = argument.is_hide_set() || !is_option && !argument.is_positional();
         argument.hide(is_hidden)
     };
@@ -50,7 +50,7 @@ fn offered(command: Command, shell: &OsStr, word: &OsStr) -> Command {
     command.mut_args(fitting).mut_subcommands(|command| offered(command, shell, word))
 }
 
-/// Prints what a shell needs to complete this command line.
+/// Prints the completion script for `shell`.
 pub(crate) fn run(shell: Shell) -> anyhow::Result<()> {
     let mut out = stdio::raw_stdout();
     out.write_all(script(shell)?.as_bytes())?;

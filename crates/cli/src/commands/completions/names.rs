@@ -1,4 +1,4 @@
-//! Names that a shell completes: secrets of the cluster, and remembered clusters.
+//! Shell completion of secret names and saved cluster names.
 
 use std::env;
 use std::ffi::OsStr;
@@ -11,18 +11,18 @@ use crate::commands::login::session::Session;
 use crate::commands::{block_on, connect_in};
 use crate::connection::{Connection, ConnectionOptions, Environment, saved_clusters};
 
-/// Time that a person waits behind the Tab key.
+/// Request timeout, kept short because the user is waiting at the prompt.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Names that are offered.
+/// Maximum number of names to offer.
 const MOST: i32 = 100;
 
-/// Secrets whose names begin with the word; none where the cluster does not answer soon.
+/// Returns the secret names that start with `word`, or none if the request fails or times out.
 pub(crate) fn of_secrets(word: &OsStr) -> Vec<CompletionCandidate> {
     let listed = word.to_str().and_then(|word| list(word).ok()).unwrap_or_default();
     listed.into_iter().map(CompletionCandidate::new).collect()
 }
 
-/// Remembered clusters.
+/// Returns the names of the saved clusters.
 pub(crate) fn of_clusters() -> Vec<CompletionCandidate> {
     saved_clusters::names(Environment::of_process()).into_iter().map(CompletionCandidate::new).collect()
 }
@@ -41,7 +41,7 @@ fn list(prefix: &str) -> anyhow::Result<Vec<String>> {
     })
 }
 
-/// The value of an option on the command line that is being completed: it stands among this process's arguments.
+/// Returns an option's value from the command line being completed, which the shell passes as this process's arguments.
 fn typed(option: &str) -> Option<String> {
     env::args().skip_while(|word| word != option).nth(1)
 }

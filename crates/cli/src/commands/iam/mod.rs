@@ -1,5 +1,5 @@
-//! `conclave iam`. JSON answers have the member names of the AWS API; dates are RFC 3339, and policies are JSON, not
-//! text.
+//! `conclave iam`. JSON output uses the field names of the AWS API, with RFC 3339 dates and policies as nested JSON
+//! rather than strings.
 
 pub(crate) mod args;
 pub(crate) mod json;
@@ -41,13 +41,12 @@ use crate::input::policy_of;
 use crate::output::{Output, stdio};
 use crate::parser::values::pair;
 
-/// Runs an operation of IAM.
 pub(crate) fn run(command: IamCommand, output: Output) -> anyhow::Result<()> {
     let answer = block_on(Box::pin(answer(command)))?;
     print(&answer, output)
 }
 
-/// Prints an answer: tables for a person, and JSON for a program in any form.
+/// Prints a response as tables for human readers, and as JSON otherwise.
 fn print(answer: &Value, output: Output) -> anyhow::Result<()> {
     let is_for_a_person = output.is_for_a_person();
     output.print(answer, |out| match answer {
@@ -57,7 +56,7 @@ fn print(answer: &Value, output: Output) -> anyhow::Result<()> {
     })
 }
 
-/// The cluster's answer; of a listing, all pages.
+/// Executes the command and returns the response, merging all pages of a listing.
 async fn answer(command: IamCommand) -> anyhow::Result<Value> {
     match command {
         IamCommand::Users(command) => users(command).await,
@@ -634,7 +633,7 @@ pub(super) fn identity(connection: &Connection) -> anyhow::Result<Identity> {
     Ok(connect(connection)?.identity())
 }
 
-/// All pages of a listing as one.
+/// Fetches every page of a listing and merges them into one response.
 async fn pages(
     mut page: impl AsyncFnMut(Option<String>) -> anyhow::Result<(Value, Option<String>)>,
 ) -> anyhow::Result<Value> {
@@ -673,7 +672,7 @@ fn context_entries(given: &[String]) -> anyhow::Result<Vec<ContextEntry>> {
     given.iter().map(entry).collect()
 }
 
-/// A policy that is about to be stored, with warnings of what is probably not meant.
+/// Loads a policy that is about to be stored, and prints its lint warnings.
 fn stored(given: &str, kind: Kind) -> anyhow::Result<String> {
     let text = policy_of(given)?;
     warn_of(&text, kind);

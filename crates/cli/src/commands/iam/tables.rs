@@ -1,6 +1,6 @@
-//! Answers of IAM and STS as tables.
+//! Renders IAM and STS responses as tables.
 //!
-//! A list has a column for each member, and everything else a line. Documents stay JSON.
+//! Lists get one column per field, and other values one line per field. Policy documents remain JSON.
 
 use std::io::{self, Write};
 
@@ -18,7 +18,7 @@ pub(super) fn write(out: &mut dyn Write, answer: &Value) -> io::Result<()> {
             Value::Object(members) if !name.ends_with("Document") => {
                 single.extend(in_order(members).into_iter().map(|(name, value)| (name, text(value))));
             }
-            // The secret of a new access key stands at two places.
+            // The secret of a new access key appears twice in the response.
             value if single.iter().all(|(known, _)| *known != name) => single.push((name, text(value))),
             _ => {}
         }
@@ -43,14 +43,14 @@ fn list(name: &str, items: &[Value]) -> Table {
     Table::new(columns.iter().map(|column| heading(column))).with(items.iter().map(row))
 }
 
-/// Members with the names first.
+/// Returns the fields with the names first.
 fn in_order(members: &Map<String, Value>) -> Vec<(&str, &Value)> {
     let mut members: Vec<(&str, &Value)> = members.iter().map(|(name, value)| (name.as_str(), value)).collect();
     members.sort_by_key(|(name, _)| !name.ends_with("Name"));
     members
 }
 
-/// `UserName` as `USER NAME`.
+/// Converts `UserName` to `USER NAME`.
 fn heading(name: &str) -> String {
     let mut heading = String::new();
     let mut was_small = false;

@@ -1,4 +1,4 @@
-//! `conclave key`.
+//! Arguments of `conclave key`.
 
 use std::path::PathBuf;
 
@@ -10,152 +10,157 @@ use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Makes a key.
+    /// Create a key.
     Create {
-        /// Description.
+        /// Key description.
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
-        /// A tag; may be given several times.
+        /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        /// Key policy, in JSON, from a file, `-` for stdin [default: one that allows the account's root].
+        /// Key policy file (JSON), or `-` for stdin [default: a policy that allows the account's root user].
         #[arg(long, value_name = "FILE")]
         policy_file: Option<PathBuf>,
-        /// Accepts a policy under which you could not change it again.
+        /// Accept a policy even if it locks you out of changing the policy.
         #[arg(long, requires = "policy_file")]
         bypass_policy_lockout_safety_check: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows what is known of a key.
+    /// Show a key's metadata.
     Describe {
-        /// Id, ARN or alias.
+        /// Key ID, ARN or alias.
         key_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists keys.
+    /// List keys.
     List {
         #[command(flatten)]
         freshness: FreshnessArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Gives a key another description.
+    /// Change a key's description.
     SetDescription {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// Description; empty to remove it.
+        /// New description; empty to remove it.
         #[arg(value_name = "TEXT")]
         description: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Makes a disabled key usable again.
+    /// Enable a key.
     Enable(OneKey),
-    /// Makes a key unusable: ciphertexts under it cannot be read until it is enabled again.
+    /// Disable a key.
+    ///
+    /// Its ciphertexts cannot be decrypted until it is enabled again.
     Disable(OneKey),
-    /// Has a key deleted after a window; what it has encrypted is lost then.
+    /// Schedule a key for deletion.
+    ///
+    /// After the waiting period, everything encrypted under the key is permanently lost.
     ScheduleDeletion {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// Days of the window, 7 to 30 [default: 30].
+        /// Waiting period in days, 7 to 30 [default: 30].
         #[arg(long, value_name = "DAYS")]
         pending_window_in_days: Option<i64>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes a key out of its deletion window; it is disabled then.
+    /// Cancel a scheduled deletion, leaving the key disabled.
     CancelDeletion(OneKey),
-    /// Says what is left of a key that was destroyed, in the files of every node.
+    /// Show what remains of a destroyed key on each node's disk.
     ShredStatus {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// Has every node first write its state anew and delete the log before it. It takes as much space again as the
-        /// state, and a node that was away gets a snapshot.
+        /// First make every node rewrite its state and delete the preceding log. Needs free space equal to the size of
+        /// the state; a node that was offline receives a snapshot.
         #[arg(long)]
         compact: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Rotates a key now; what its older material has encrypted stays readable.
+    /// Rotate a key now.
+    ///
+    /// Data encrypted under earlier key material can still be decrypted.
     Rotate(OneKey),
-    /// Has a key rotated by period.
+    /// Enable automatic key rotation.
     EnableRotation {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// The period, 90 to 2560 days [default: 365].
+        /// Rotation period in days, 90 to 2560 [default: 365].
         #[arg(long, value_name = "DAYS")]
         rotation_period_in_days: Option<i64>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Ends that.
+    /// Disable automatic key rotation.
     DisableRotation(OneKey),
-    /// Shows whether and when a key is rotated.
+    /// Show a key's rotation status and schedule.
     RotationStatus {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the material of a key.
+    /// List the versions of a key's material.
     Rotations {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Further names of keys.
+    /// Manage key aliases.
     #[command(subcommand)]
     Alias(AliasCommand),
-    /// Policies of keys: who may use one.
+    /// Manage key policies.
     #[command(subcommand)]
     Policy(KeyPolicyCommand),
-    /// Grants: who else may use one.
+    /// Manage grants, which delegate the use of a key.
     #[command(subcommand)]
     Grant(GrantCommand),
-    /// Sets tags of a key.
+    /// Add or update a key's tags.
     Tag {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// The tags; a key that it has gets the new value.
+        /// Tags to set; existing values are overwritten.
         #[arg(required = true, value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Removes tags of a key.
+    /// Remove tags from a key.
     Untag {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// The keys of the tags.
+        /// Tag keys to remove.
         #[arg(required = true, value_name = "KEY")]
         tag_keys: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the tags of a key.
+    /// List a key's tags.
     Tags {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Encrypts up to 4096 bytes and prints the ciphertext in base64.
+    /// Encrypt up to 4096 bytes and print the ciphertext as base64.
     Encrypt {
-        /// Id, ARN or alias.
+        /// Key ID, ARN or alias.
         key_id: String,
-        /// Reads what is to be encrypted from a file, `-` for stdin, byte for byte [default: stdin, or a prompt on a
-        /// terminal].
+        /// Read the plaintext verbatim from a file, or `-` for stdin [default: stdin, or a prompt on a terminal].
         #[arg(long, value_name = "FILE")]
         from_file: Option<PathBuf>,
         #[command(flatten)]
@@ -165,9 +170,9 @@ pub(crate) enum KeyCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Decrypts and prints the plaintext byte for byte.
+    /// Decrypt a ciphertext and print the plaintext verbatim.
     Decrypt {
-        /// The key that must have encrypted it: id, ARN or alias.
+        /// Require that the ciphertext was encrypted under this key (ID, ARN or alias).
         #[arg(long, value_name = "ID")]
         key_id: Option<String>,
         #[command(flatten)]
@@ -177,36 +182,40 @@ pub(crate) enum KeyCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Encrypts a ciphertext anew, under another key or in another context, without showing what it holds.
+    /// Re-encrypt a ciphertext under another key or encryption context.
+    ///
+    /// The plaintext is not revealed.
     ReEncrypt {
-        /// The key that is to encrypt it: id, ARN or alias.
+        /// Destination key ID, ARN or alias.
         #[arg(value_name = "KEY_ID")]
         destination_key_id: String,
-        /// The key that must have encrypted it: id, ARN or alias.
+        /// Require that the ciphertext was encrypted under this key (ID, ARN or alias).
         #[arg(long, value_name = "ID")]
         source_key_id: Option<String>,
         #[command(flatten)]
         ciphertext: CiphertextArgs,
-        /// A pair of the context that it has; may be given several times.
+        /// Entry of the current encryption context (repeatable).
         #[arg(long = "source-context", value_name = "KEY=VALUE")]
         source_context: Vec<String>,
-        /// A pair of the context that it gets; may be given several times.
+        /// Entry of the new encryption context (repeatable).
         #[arg(long = "destination-context", value_name = "KEY=VALUE")]
         destination_context: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Draws a data key and prints it encrypted, in base64; with --output json in the clear too.
+    /// Generate a data key and print it encrypted, as base64.
+    ///
+    /// With --output json, the plaintext key is included too.
     GenerateDataKey {
-        /// Id, ARN or alias.
+        /// Key ID, ARN or alias.
         key_id: String,
-        /// `AES_256` or `AES_128` [default: AES_256].
+        /// Key type: `AES_256` or `AES_128` [default: AES_256].
         #[arg(long, value_name = "SPEC", conflicts_with = "number_of_bytes")]
         key_spec: Option<String>,
-        /// The length instead, 1 to 1024.
+        /// Key length in bytes, 1 to 1024, instead of --key-spec.
         #[arg(long, value_name = "N")]
         number_of_bytes: Option<i64>,
-        /// Never in the clear.
+        /// Omit the plaintext key.
         #[arg(long)]
         without_plaintext: bool,
         #[command(flatten)]
@@ -216,10 +225,10 @@ pub(crate) enum KeyCommand {
     },
 }
 
-/// A command on one key.
+/// Arguments of a command that takes only a key.
 #[derive(Debug, Args)]
 pub(crate) struct OneKey {
-    /// Id or ARN.
+    /// Key ID or ARN.
     pub(crate) key_id: String,
     #[command(flatten)]
     pub(crate) connection: Connection,
@@ -227,34 +236,34 @@ pub(crate) struct OneKey {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AliasCommand {
-    /// Gives a key one more name.
+    /// Create an alias for a key.
     Create {
-        /// `alias/` and a name.
+        /// Alias name, starting with `alias/`.
         alias_name: String,
-        /// The key, by id or ARN.
+        /// Target key ID or ARN.
         target_key_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Has an alias stand for another key.
+    /// Point an alias to a different key.
     Update {
-        /// `alias/` and a name.
+        /// Alias name, starting with `alias/`.
         alias_name: String,
-        /// The key, by id or ARN.
+        /// Target key ID or ARN.
         target_key_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes an alias away; its key stays.
+    /// Delete an alias, keeping its key.
     Delete {
-        /// `alias/` and a name.
+        /// Alias name, starting with `alias/`.
         alias_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists aliases.
+    /// List aliases.
     List {
-        /// Lists only the aliases of this key, by id or ARN.
+        /// List only the aliases of this key (ID or ARN).
         #[arg(long, value_name = "ID")]
         key_id: Option<String>,
         #[command(flatten)]
@@ -266,11 +275,11 @@ pub(crate) enum AliasCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyPolicyCommand {
-    /// Gives a key a policy, in the place of the one that it has.
+    /// Replace a key's policy.
     Put {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// Accepts a policy under which you could not change it again.
+        /// Accept a policy even if it locks you out of changing the policy.
         #[arg(long)]
         bypass_policy_lockout_safety_check: bool,
         #[command(flatten)]
@@ -278,9 +287,9 @@ pub(crate) enum KeyPolicyCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Prints the policy of a key.
+    /// Print a key's policy.
     Get {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
         #[command(flatten)]
         connection: Connection,
@@ -289,36 +298,36 @@ pub(crate) enum KeyPolicyCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GrantCommand {
-    /// Allows a principal to use a key.
+    /// Grant a principal permission to use a key.
     Create {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// ARN of the principal that the grant allows something.
+        /// ARN of the principal that receives the grant.
         #[arg(long, value_name = "ARN")]
         grantee_principal: String,
-        /// Operation that the grant allows; may be given several times.
+        /// Operation to allow (repeatable).
         #[arg(long = "operation", value_name = "OPERATION", required = true)]
         operations: Vec<String>,
-        /// The ARN of who may retire it.
+        /// ARN of the principal that may retire the grant.
         #[arg(long, value_name = "ARN")]
         retiring_principal: Option<String>,
-        /// Makes a repetition harmless.
+        /// Grant name, which makes retries idempotent.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
-        /// A pair that the encryption context must have; may be given several times.
+        /// Require the encryption context to include this entry (repeatable).
         #[arg(long = "context-subset", value_name = "KEY=VALUE", conflicts_with = "context_equals")]
         context_subset: Vec<String>,
-        /// A pair of the context that the encryption context must be; may be given several times.
+        /// Require the encryption context to consist of exactly these entries (repeatable).
         #[arg(long = "context-equals", value_name = "KEY=VALUE")]
         context_equals: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the grants of a key.
+    /// List a key's grants.
     List {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// Lists only the grants to this principal.
+        /// List only grants to this principal.
         #[arg(long, value_name = "ARN")]
         grantee_principal: Option<String>,
         #[command(flatten)]
@@ -326,24 +335,24 @@ pub(crate) enum GrantCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Ends a grant of a key.
+    /// Revoke a grant.
     Revoke {
-        /// Id or ARN.
+        /// Key ID or ARN.
         key_id: String,
-        /// The grant.
+        /// Grant ID.
         grant_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Ends a grant, as the one that may retire it or use it.
+    /// Retire a grant, as its retiring principal or grantee.
     Retire {
-        /// Token that `create` printed for the grant.
+        /// Grant token printed by `create`.
         #[arg(long, value_name = "TOKEN", required_unless_present = "grant_id", conflicts_with_all = ["key_id", "grant_id"])]
         grant_token: Option<String>,
-        /// The ARN of its key.
+        /// Key ARN.
         #[arg(long, value_name = "ARN", requires = "grant_id")]
         key_id: Option<String>,
-        /// The id.
+        /// Grant ID.
         #[arg(long, value_name = "ID", requires = "key_id")]
         grant_id: Option<String>,
         #[command(flatten)]
@@ -351,18 +360,18 @@ pub(crate) enum GrantCommand {
     },
 }
 
-/// The encryption context of a ciphertext.
+/// Encryption context options.
 #[derive(Debug, Args)]
 pub(crate) struct ContextArgs {
-    /// A pair of the encryption context, which is not secret; may be given several times.
+    /// Encryption context entry (repeatable). The context is not secret.
     #[arg(long = "context", value_name = "KEY=VALUE")]
     pub(crate) context: Vec<String>,
 }
 
-/// The source of a ciphertext.
+/// Ciphertext input options.
 #[derive(Debug, Args)]
 pub(crate) struct CiphertextArgs {
-    /// Reads the ciphertext, in base64, from a file, `-` for stdin [default: stdin].
+    /// Read the base64 ciphertext from a file, or `-` for stdin [default: stdin].
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! `conclave key`.
+//! `conclave key`: KMS key management and cryptographic operations.
 
 pub(crate) mod args;
 mod shredding;
@@ -29,10 +29,11 @@ use crate::output::value::print_value;
 use crate::output::{Output, Table, stdio};
 use crate::parser::values::pair;
 
-/// Bytes of a ciphertext in base64, with line ends and one more, so that the server says that it is too long.
+/// Maximum size of base64 ciphertext input. Allows for line breaks and a little excess, so that the server is the one
+/// to report an oversized ciphertext.
 const CIPHERTEXT_TEXT_BYTES: usize = 16 << 10;
 
-/// Runs a command on keys. JSON answers have the member names of the AWS API; dates are RFC 3339.
+/// Runs a key command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
 pub(crate) fn run(command: KeyCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
@@ -219,7 +220,7 @@ fn keys_for(connection: &Connection, freshness: FreshnessArgs) -> anyhow::Result
     Ok(connect_for(connection, freshness)?.keys())
 }
 
-/// Says that it was done.
+/// Reports success: `{}` as JSON, nothing as text.
 fn done(output: Output) -> anyhow::Result<()> {
     output.print(&json!({}), |_| Ok(()))
 }
@@ -228,7 +229,7 @@ fn print_key_id(key_id: &str, output: Output) -> anyhow::Result<()> {
     output.print(&json!({ "KeyId": key_id }), |out| writeln!(out, "{key_id}"))
 }
 
-/// The pairs of an encryption context as they stand on the command line, each key once.
+/// Parses `KEY=VALUE` encryption context entries, rejecting duplicate keys.
 fn context_pairs(texts: &[String]) -> anyhow::Result<Vec<(&str, &str)>> {
     let mut pairs: Vec<(&str, &str)> = Vec::new();
     for text in texts {
@@ -241,7 +242,7 @@ fn context_pairs(texts: &[String]) -> anyhow::Result<Vec<(&str, &str)>> {
     Ok(pairs)
 }
 
-/// All pages of a listing.
+/// Fetches every page of a listing.
 async fn all<T>(page: impl AsyncFn(Option<String>) -> Result<Page<T>, client::Error>) -> Result<Vec<T>, client::Error> {
     let mut entries = Vec::new();
     let mut marker = None;
@@ -260,7 +261,7 @@ async fn list(keys: &Keys, output: Output) -> anyhow::Result<()> {
     let json = entries.iter().map(|key| json!({ "KeyId": key.key_id, "KeyArn": key.key_arn })).collect::<Value>();
     let mut aliases = Vec::new();
     if output.is_for_a_person() {
-        // The caller may be allowed to list keys alone.
+        // The caller may be allowed to list keys but not aliases.
         aliases = all(async |marker| keys.list_aliases(None, marker).await).await.unwrap_or_default();
     }
     let aliases_of = |key_id: &str| {
@@ -529,7 +530,7 @@ fn metadata_json(key: &KeyMetadata) -> Value {
     json
 }
 
-/// Reads the ciphertext from where the arguments say.
+/// Reads a base64 ciphertext from a file or stdin.
 fn read_ciphertext(args: &CiphertextArgs) -> anyhow::Result<Vec<u8>> {
     let (text, source) = match &args.from_file {
         Some(path) if path.as_os_str() != "-" => {

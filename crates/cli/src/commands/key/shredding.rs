@@ -1,4 +1,4 @@
-//! `conclave key shred-status`.
+//! `conclave key shred-status`: reports where a key's material may remain.
 
 use std::io::{self, Write};
 
@@ -13,7 +13,7 @@ use crate::output::Output;
 
 const NO_BACKUPS: &str = "not configured";
 
-/// Prints what is left of a key.
+/// Prints where the key's material may remain, on nodes and in backups.
 pub(crate) async fn print(client: &Client, status: &ShredStatus, output: Output) -> anyhow::Result<()> {
     let backups = match scheduled_backups(client).await {
         Ok(None) => NO_BACKUPS.to_owned(),
@@ -62,7 +62,7 @@ async fn scheduled_backups(client: &Client) -> Result<Option<ListBackupsResponse
     Ok(Some(client.backups().list_backups(ListBackupsRequest {}).await?))
 }
 
-/// Counts the backups that may hold the key: those from before its destruction, and all unreadable files.
+/// Counts the backups that may contain the key: those taken before its destruction, and all unreadable files.
 fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
     let may_have_key = |backup: &&ListedBackup| {
         // Nodes before 0.3 report only the name.

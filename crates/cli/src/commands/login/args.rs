@@ -4,25 +4,25 @@ use clap::Args;
 
 use crate::connection::ConnectionOptions;
 
-/// Remembers a cluster, and begins a session for the commands that follow.
+/// Save a cluster's connection settings or start a session.
 #[derive(Debug, Args)]
 pub(crate) struct LoginArgs {
-    /// Takes what is not given here from this profile in `config.toml` in the configuration directory.
+    /// Read defaults from this profile in the configuration directory's `config.toml`.
     #[arg(long, env = "CONCLAVE_PROFILE", value_name = "NAME")]
     pub(crate) profile: Option<String>,
-    /// The role to assume [default: none, to stay who the certificate says].
+    /// Role to assume [default: none; keep the certificate's identity].
     #[arg(long, value_name = "ARN")]
     pub(crate) role_arn: Option<String>,
-    /// Name of the role's session.
+    /// Role session name.
     #[arg(long, value_name = "NAME")]
     pub(crate) role_session_name: Option<String>,
-    /// The MFA device; its code is asked for, or read from stdin.
+    /// MFA device ARN; the code is read from a prompt or stdin.
     #[arg(long, value_name = "ARN")]
     pub(crate) mfa_serial: Option<String>,
-    /// External id that you have agreed on with the role's owner.
+    /// External ID agreed with the role's owner.
     #[arg(long, value_name = "ID")]
     pub(crate) external_id: Option<String>,
-    /// Length of the session, in seconds.
+    /// Session duration in seconds.
     #[arg(long, value_name = "SECONDS")]
     pub(crate) duration_seconds: Option<i64>,
     #[command(flatten)]

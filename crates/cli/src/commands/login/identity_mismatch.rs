@@ -1,7 +1,7 @@
-//! The warning that `aws` acts as somebody else in the same shell.
+//! Warns when `conclave` and `aws` authenticate as different principals in the same shell.
 //!
-//! `conclave` goes by the client certificate, and `aws` by the access key. Both are asked for once a day, by the first
-//! command; a file remembers the answers, so other commands wait for nothing.
+//! `conclave` uses the client certificate, and `aws` uses the access key. Both identities are looked up once a day and
+//! cached in a file, so other commands are not delayed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,19 +20,18 @@ use crate::connection::aws::{AccessKey, Settings};
 use crate::connection::{Connection, Environment, saved_clusters};
 use crate::output::warn;
 
-/// Time for the two questions: the command itself waits for them.
+/// Timeout for the two lookups, which block the command.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Time for which the answers are believed.
 const BELIEVED: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The identities of a certificate and of an access key.
+/// Principal ARNs of a certificate and an access key.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 struct Identities {
     certificate: String,
     access_key: String,
 }
 
-/// Warns once a command. Says nothing where it cannot be found out.
+/// Warns once per process if the identities differ. Stays silent if they cannot be determined.
 pub(crate) fn warn_of(connection: &Connection) {
     static ASKED: AtomicBool = AtomicBool::new(false);
     if ASKED.swap(true, Ordering::Relaxed) {
@@ -42,9 +41,9 @@ pub(crate) fn warn_of(connection: &Connection) {
     let Some(access_key) = access_key_of_aws(connection, environment) else { return };
     let file = file(connection, &access_key, environment);
     let identities = file.as_deref().and_then(read).unwrap_or_else(|| {
-        // Two empty ones where there is no answer, so that the next command does not wait for it again.
+        // Cache empty identities on failure, so that the next command does not wait again.
         let identities = ask(connection, &access_key).unwrap_or_default();
-        // Without the file the next command asks again.
+        // If caching fails, the next command repeats the lookup.
         let _in_vain = file.map(|file| keep(&file, &identities));
         identities
     });
@@ -63,7 +62,7 @@ pub(crate) fn warn_of(connection: &Connection) {
     }
 }
 
-/// The access key by which `aws` would ask the cluster that a caller with a certificate asks.
+/// Returns the access key that `aws` would use for the same cluster, if this connection uses a certificate.
 fn access_key_of_aws(connection: &Connection, environment: Environment<'_>) -> Option<AccessKey> {
     connection.cert.as_ref()?;
     let settings = Settings::read(environment).ok()?;
@@ -102,7 +101,7 @@ fn ask(connection: &Connection, access_key: &AccessKey) -> Option<Identities> {
         let (certificate, access_key) = tokio::join!(arn(by_certificate), arn(by_key));
         Ok(Identities { certificate: certificate?, access_key: access_key? })
     };
-    // The thread of the command has a runtime already, which is in use.
+    // The command's thread is already running a runtime, so use another thread.
     thread::scope(|scope| scope.spawn(|| block_on(asked)).join().ok()?.ok())
 }
 

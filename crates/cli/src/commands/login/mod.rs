@@ -1,4 +1,4 @@
-//! `conclave login`, `logout` and `whoami`: the clusters and the session that the commands of this user have.
+//! `conclave login`, `logout` and `whoami`: the user's saved clusters and sessions.
 
 pub(crate) mod args;
 pub(crate) mod identity_mismatch;
@@ -20,10 +20,10 @@ use crate::connection::saved_clusters::{self, Remembered};
 use crate::connection::{Connection, ConnectionOptions, Environment};
 use crate::output::{Output, note};
 
-/// The name of a role's session that was given none.
+/// Default role session name.
 const SESSION_NAME: &str = "conclave-cli";
 
-/// A profile of `config.toml`.
+/// A profile in `config.toml`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Profile {
@@ -41,8 +41,10 @@ struct Config {
     profile: std::collections::BTreeMap<String, Profile>,
 }
 
-/// Begins a session and keeps it. With `--cluster` it remembers the cluster, and begins a session only if it is asked
-/// for one or if nothing else would be left of an access key in the environment.
+/// Starts and saves a session.
+///
+/// With `--cluster`, saves the cluster instead. A session is then started only on request, or if the access key comes
+/// from the environment, because its secret is not saved.
 pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     let environment = Environment::of_process();
     let wanted = Wanted::of(&args)?;
@@ -79,11 +81,11 @@ pub(crate) fn login(args: LoginArgs, output: Output) -> anyhow::Result<()> {
     })
 }
 
-/// The cluster that is to have the name: the one that the options and the environment describe, or else the one that
-/// has it already.
+/// Returns the connection to save as `name`: the one that the options and environment describe, or else the one already
+/// saved.
 ///
 /// # Errors
-/// [`Usage`] where the environment alone would give the name to another cluster or caller.
+/// Returns [`Usage`] if the environment alone would reassign the name to a different cluster or caller.
 fn named(name: &str, options: ConnectionOptions, environment: Environment<'_>) -> anyhow::Result<Connection> {
     let known = saved_clusters::look_up(name, environment).map_err(Usage)?;
     let is_by_option = options.endpoints.is_some() || options.cert.is_some();
@@ -103,7 +105,7 @@ fn named(name: &str, options: ConnectionOptions, environment: Environment<'_>) -
     Ok(given.called(name))
 }
 
-/// The file's content for a cluster, with paths that hold in every directory.
+/// Builds the saved entry for a connection, with absolute paths.
 fn entry(connection: &Connection) -> anyhow::Result<Remembered> {
     let absolute = |path: &Path| std::path::absolute(path).context("the path of a file is none");
     let optional = |path: &Option<PathBuf>| path.as_deref().map(absolute).transpose();
@@ -122,7 +124,7 @@ fn entry(connection: &Connection) -> anyhow::Result<Remembered> {
     })
 }
 
-/// The session that the options ask for.
+/// Session parameters from the options and the profile.
 struct Wanted {
     role_arn: Option<String>,
     role_session_name: Option<String>,
@@ -178,8 +180,8 @@ fn begin(wanted: Wanted, connection: &Connection) -> anyhow::Result<Session> {
     Session::begun(&begun)
 }
 
-/// Forgets the session, and the cluster if it is named. A copy of the session's credentials stays good: `conclave iam
-/// revoke-sessions` ends it.
+/// Deletes the saved session, and the saved cluster if one is named. Copies of the session's credentials remain valid
+/// until they expire or `conclave iam revoke-sessions` revokes them.
 pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Result<()> {
     let environment = Environment::of_process();
     let named = options.cluster.clone();
@@ -199,7 +201,7 @@ pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Resu
     output.print(&json!({ "LoggedOut": had_session || forgotten }), |out| writeln!(out, "{text}"))
 }
 
-/// Tells who commands are sent by, and where to.
+/// Prints the caller's identity, cluster and region.
 pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<()> {
     let request = GetCallerIdentityRequest {};
     let caller = block_on(async { Ok(connect(connection)?.sessions().get_caller_identity(request).await?) })?;
@@ -220,7 +222,7 @@ pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<
         Some(until) => writeln!(out, "{} until {until}", caller.arn),
         None => writeln!(out, "{}", caller.arn),
     })?;
-    // Scripts take the whole output for the ARN.
+    // Scripts read all of stdout as the ARN, so the rest goes to stderr.
     if output != Output::Json {
         let region = connection.region.as_deref().unwrap_or("the first region");
         let cluster = connection.details.cluster.as_deref().unwrap_or("the cluster");

@@ -1,8 +1,8 @@
-//! The session that the commands of this user have until it ends.
+//! Stores the user's login session until it expires.
 //!
-//! The session is kept in a file of mode 0600, by the authority of the cluster and the certificate or access key that
-//! it was begun with. A session of a certificate is good for nothing here with another one; with the AWS API its
-//! credentials are whole.
+//! Each session is saved in a file with mode 0600, keyed by the cluster's CA and the certificate or access key that
+//! started it. This CLI cannot use a certificate's session with a different certificate, but against the AWS API the
+//! session credentials are sufficient on their own.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -20,7 +20,7 @@ use zeroize::{Zeroize, Zeroizing};
 use crate::connection::{Connection, Environment, saved_clusters};
 use crate::output::format::date;
 
-/// The file that a session is kept in. It has the form that the AWS CLI takes from a `credential_process`.
+/// The session file, in the format that the AWS CLI expects from a `credential_process`.
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Session {
@@ -39,7 +39,6 @@ impl Drop for Session {
 }
 
 impl Session {
-    /// Takes the credentials that the cluster has given.
     pub(crate) fn begun(credentials: &Credentials) -> anyhow::Result<Self> {
         let expiration = credentials.expiration.and_then(|at| SystemTime::try_from(at).ok());
         let expiration = expiration.context("the credentials have no end")?;
@@ -52,10 +51,10 @@ impl Session {
         })
     }
 
-    /// The session that the user has logged in to, if there is one.
+    /// Returns the current login session, if there is one.
     ///
     /// # Errors
-    /// [`Usage`] for one that has ended: to go on without it would be another caller than the one who has logged in.
+    /// Returns [`Usage`] if the session has expired. Continuing without it would silently change the caller's identity.
     pub(crate) fn of(connection: &Connection) -> anyhow::Result<Option<Self>> {
         let Some(session) = Self::kept(connection)? else { return Ok(None) };
         if session.expiration.parse::<jiff::Timestamp>().is_ok_and(|end| end <= jiff::Timestamp::now()) {
@@ -68,7 +67,7 @@ impl Session {
         Ok(Some(session))
     }
 
-    /// The remembered session, even if it has ended.
+    /// Loads the saved session, even if it has expired.
     pub(crate) fn kept(connection: &Connection) -> anyhow::Result<Option<Self>> {
         place(connection).map(|path| read(&path)).transpose().map(Option::flatten)
     }
@@ -82,7 +81,7 @@ impl Session {
     }
 }
 
-/// Forgets the session. Returns whether there was one.
+/// Deletes the saved session. Returns whether there was one.
 pub(crate) fn forget(connection: &Connection) -> anyhow::Result<bool> {
     let path = place(connection).filter(|path| path.exists());
     if let Some(path) = &path {
@@ -91,7 +90,7 @@ pub(crate) fn forget(connection: &Connection) -> anyhow::Result<bool> {
     Ok(path.is_some())
 }
 
-/// The error for a cluster that is remembered with an access key, of which no session is left.
+/// Returns the error for a cluster that was saved with an access key ID and has no session.
 pub(crate) fn none(connection: &Connection) -> Usage {
     let name = connection.details.cluster.as_deref().unwrap_or("NAME");
     Usage(format!(
@@ -110,7 +109,8 @@ fn read(path: &Path) -> anyhow::Result<Option<Session>> {
     session.map(Some).with_context(|| format!("{} holds no session: `conclave logout` removes it", path.display()))
 }
 
-/// The file of this caller's session with this cluster; `None` if there is no configuration directory, or no caller.
+/// Returns the session file for this caller and cluster, or `None` if there is no configuration directory or no
+/// credentials.
 fn place(connection: &Connection) -> Option<PathBuf> {
     let directory = saved_clusters::directory(Environment::of_process())?;
     let mut digest = Sha256::new();

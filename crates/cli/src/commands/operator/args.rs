@@ -9,13 +9,17 @@ use crate::commands::seal::args::{LiveCommand, PassphraseArgs, ProviderChoice, T
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum OperatorCommand {
-    /// Makes a new cluster's authorities, root key, keyring and root credentials.
+    /// Generate the CAs, root key, keyring and root credentials for a new cluster.
     Init(InitArgs),
-    /// Makes the directory of one node: certificates, keyring, keyfile, configuration.
+    /// Create a node's directory: certificates, keyring, keyfile and configuration.
     IssueNode(IssueNodeArgs),
-    /// Makes a client's certificate and key. What it may do is for `iam bind-certificate` to say.
+    /// Issue a client certificate and private key.
+    ///
+    /// Use `iam bind-certificate` to bind it to a user or role, which determines its permissions.
     IssueClient(IssueClientArgs),
-    /// Issues a client certificate for the root of an account, for the `conclave` command and the gRPC API.
+    /// Issue a client certificate for an account's root user.
+    ///
+    /// The certificate works with the `conclave` command and the gRPC API.
     IssueRoot(IssueRootArgs),
     #[command(flatten)]
     Live(LiveCommand),
@@ -23,73 +27,74 @@ pub(crate) enum OperatorCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
-    /// The operator's directory; it must not exist or be empty.
+    /// Operator directory to create; must be empty if it exists.
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// The first account.
+    /// ID of the first account.
     #[arg(long, value_name = "ID")]
     pub(crate) account_id: String,
-    /// A region that the cluster serves; the first one is the default.
+    /// Region to serve (repeatable); the first is the default region.
     #[arg(long = "region", value_name = "R", default_value = "us-east-1")]
     pub(crate) regions: Vec<String>,
-    /// Provider that opens the root key. A passphrase is taken from the prompt or from stdin.
+    /// Provider that protects the root key. A passphrase is read from a prompt or stdin.
     #[arg(long, value_enum, default_value = "keyfile")]
     pub(crate) provider: ProviderChoice,
-    /// Shares that are dealt, with `--provider shamir`.
+    /// Number of unseal shares to generate, with `--provider shamir`.
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub(crate) shares: u8,
-    /// Shares that are needed, with `--provider shamir`.
+    /// Number of shares required to unseal, with `--provider shamir`.
     #[arg(long, value_name = "K", default_value_t = 3)]
     pub(crate) threshold: u8,
     #[command(flatten)]
     pub(crate) passphrase: PassphraseArgs,
     #[command(flatten)]
     pub(crate) token: TokenArgs,
-    /// Has the token make the key first.
+    /// Generate the key on the PKCS#11 token first.
     #[arg(long)]
     pub(crate) pkcs11_create_key: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct IssueNodeArgs {
-    /// The operator's directory, made by `operator init`.
+    /// Operator directory created by `operator init`.
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// The node's id, never given before in this cluster.
+    /// Node ID; must never have been used in this cluster.
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) id: u64,
-    /// A host name or IP address by which clients reach the node; the first one is advertised [default with --reissue:
-    /// those that it has].
+    /// Host name or IP address that clients use to reach the node (repeatable); the first is advertised [default with
+    /// --reissue: the node's current hosts].
     #[arg(long = "host", value_name = "H", required_unless_present = "reissue")]
     pub(crate) hosts: Vec<String>,
-    /// Port for clients.
+    /// Client port.
     #[arg(long, value_name = "P", default_value_t = 7400)]
     pub(crate) client_port: u16,
-    /// Port for the other nodes.
+    /// Peer port.
     #[arg(long, value_name = "P", default_value_t = 7401)]
     pub(crate) peer_port: u16,
-    /// The address that the node binds.
+    /// Address to listen on.
     #[arg(long, value_name = "IP", default_value = "0.0.0.0")]
     pub(crate) bind: std::net::IpAddr,
-    /// This is the cluster's first node: it starts the cluster, the others are added to it.
+    /// Make this the first node, which bootstraps the cluster. The others are added to it.
     #[arg(long)]
     pub(crate) first: bool,
-    /// The node's directory, to be copied to its machine; it must not exist or be empty.
+    /// Output directory, to be copied to the node's machine; must be empty if it exists.
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
-    /// Path that the directory will have on the node's machine [default: the path where it is made].
+    /// Path of that directory on the node's machine [default: the path of --out].
     #[arg(long, value_name = "DIR")]
     pub(crate) install_dir: Option<PathBuf>,
-    /// Path of log, state and keyring on the node's machine, on another device than the keyfile if you can. The content
-    /// of `data` goes there [default: /var/lib/conclave/data with --install-dir, else `data` where it is made].
+    /// Directory for the log, state and keyring on the node's machine, ideally on a different device from the keyfile.
+    /// Copy the contents of `data` there [default: /var/lib/conclave/data with --install-dir, otherwise `data` in
+    /// --out].
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Issues new certificates to the node that has this id already, because the old ones end or are lost, and makes
-    /// nothing else. Never use it for a node that lost its data: such a node needs a new id.
+    /// Issue only new certificates, for an existing node whose certificates are expiring or lost. Never use this for a
+    /// node that lost its data: that node needs a new ID.
     #[arg(long, conflicts_with = "first")]
     pub(crate) reissue: bool,
-    /// Lets peers unseal the node, and the node unseal its peers: a thief of its disk who reaches the network has the
-    /// secrets.
+    /// Allow this node and its peers to unseal each other. Anyone who steals its disk and can reach the network can
+    /// then read the secrets.
     #[arg(long)]
     pub(crate) peer_unseal: bool,
 }
@@ -106,26 +111,26 @@ impl IssueNodeArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct IssueClientArgs {
-    /// The operator's directory, made by `operator init`.
+    /// Operator directory created by `operator init`.
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// URI by which the cluster knows the client, such as the SPIFFE id of a service: `spiffe://corp/billing`.
+    /// URI that identifies the client, such as a SPIFFE ID: `spiffe://corp/billing`.
     #[arg(long, value_name = "URI")]
     pub(crate) uri: String,
-    /// Folder for `client.pem` and `client.key`; it must not exist or be empty.
+    /// Output directory for `client.pem` and `client.key`; must be empty if it exists.
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct IssueRootArgs {
-    /// The operator's directory, made by `operator init`.
+    /// Operator directory created by `operator init`.
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// The account: the first one, or one that `account create` has made.
+    /// ID of the first account or of one created with `account create`.
     #[arg(long, value_name = "ID")]
     pub(crate) account_id: String,
-    /// Folder for `root.pem` and `root.key`; it must not exist or be empty.
+    /// Output directory for `root.pem` and `root.key`; must be empty if it exists.
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,
 }

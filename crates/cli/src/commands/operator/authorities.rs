@@ -1,7 +1,7 @@
-//! The authorities of nodes and of client ports, as the operator's directory has them to issue new nodes by.
+//! Manages the node CA and server CA in the operator directory, which issue certificates for new nodes.
 //!
-//! The next authority lies beside the present one until the cluster has taken it. So a change that was cut off goes on
-//! with the same one.
+//! A pending CA is stored next to the current one until the cluster has accepted it, so an interrupted rotation resumes
+//! with the same CA.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -16,20 +16,20 @@ use super::OperatorDir;
 use super::issue_node::authority;
 use crate::input;
 
-/// Name of the authority that signs the certificates of client ports.
+/// Name of the CA that signs client port certificates.
 pub(super) const SERVER_CA: &str = "conclave server CA";
-/// Name of the authority that signs the certificates of nodes.
+/// Name of the CA that signs node certificates.
 pub(super) const NODE_CA: &str = "conclave node CA";
 
-/// The authorities in an operator's directory.
+/// The certificate authorities in an operator directory.
 #[derive(Debug)]
 pub(crate) struct Authorities(OperatorDir);
 
 impl Authorities {
-    /// The authorities of `dir`, or of the directory that the authority lies in by which the cluster is known.
+    /// Locates the CAs in `dir` or, by default, in the directory that contains the trusted CA file `ca`.
     ///
     /// # Errors
-    /// [`Usage`] if that is no operator's directory.
+    /// Returns [`Usage`] if that is not an operator directory.
     pub(crate) fn find(dir: Option<PathBuf>, ca: Option<&Path>) -> Result<Self, Usage> {
         let dir = dir.or_else(|| Some(ca?.parent()?.to_owned()));
         let operator = dir.map(OperatorDir).filter(|operator| operator.cluster().exists());
@@ -37,10 +37,8 @@ impl Authorities {
         operator.map(Self).ok_or_else(none)
     }
 
-    /// The authority that the directory issues nodes by. One for client ports is made where there is none yet.
-    ///
-    /// # Errors
-    /// A file that cannot be read or written.
+    /// Returns the CA that currently issues certificates. Creates a pending server CA if the directory has no server CA
+    /// yet.
     pub(crate) fn present(&self, role: AuthorityRole) -> anyhow::Result<CertificateAuthority> {
         let [certificate, key] = self.files(role);
         if role == AuthorityRole::Server && !key.exists() {
@@ -50,10 +48,10 @@ impl Authorities {
     }
 
     /// Checks that the directory has the CA that the cluster uses, given in PEM. If an interrupted import or rotation
-    /// left that CA pending, installs it and returns true.
+    /// left that CA pending, installs it and returns `true`.
     ///
     /// # Errors
-    /// Names both CAs if they differ.
+    /// Fails if the CAs differ, and names both.
     pub(crate) fn reconcile(&self, role: AuthorityRole, of_cluster: &str) -> anyhow::Result<bool> {
         let [certificate, key] = self.files(role);
         let pending = next_to(&certificate);
@@ -75,10 +73,7 @@ impl Authorities {
         )
     }
 
-    /// The authority that is to follow. It takes its place with [`Self::settle`].
-    ///
-    /// # Errors
-    /// A file that cannot be read or written.
+    /// Returns the pending CA, creating it if necessary. [`Self::settle`] makes it the current one.
     pub(crate) fn next(&self, role: AuthorityRole, now: SystemTime) -> anyhow::Result<CertificateAuthority> {
         let [certificate, key] = self.files(role).map(|file| next_to(&file));
         if certificate.exists() {
@@ -104,10 +99,7 @@ impl Authorities {
         }
     }
 
-    /// Has the directory issue nodes by an authority that the cluster has taken from it.
-    ///
-    /// # Errors
-    /// A file that cannot be read or written.
+    /// Makes `taken` the directory's current CA, once the cluster has accepted it.
     pub(crate) fn settle(&self, role: AuthorityRole, taken: &CertificateAuthority) -> anyhow::Result<()> {
         let [certificate, key] = self.files(role);
         if next_to(&certificate).exists() {
@@ -120,22 +112,19 @@ impl Authorities {
         if role == AuthorityRole::Server { self.have_clients_know(taken.to_pem().0) } else { Ok(()) }
     }
 
-    /// Puts an authority of client ports into `client-ca.pem` that the authority of clients cannot vouch for.
+    /// Appends a server CA to `client-ca.pem` unless a CA in that file has already signed it.
     fn have_clients_know(&self, server_ca: &str) -> anyhow::Result<()> {
         let known = read_text(&self.0.client_ca())?;
         let is_known = |authority: &String| pki::is_signed_by(authority, &known);
         if pki::certificates(server_ca)?.iter().any(is_known) {
             return Ok(());
         }
-        // Other TLS libraries lose a certificate that starts on the last line of the previous one.
+        // Other TLS libraries skip a certificate that starts on the last line of the previous one.
         let bundle = format!("{}\n{server_ca}", known.trim_end());
         files::replace(&self.0.client_ca(), Access::Public, bundle.as_bytes())
     }
 
-    /// Takes a former authority of client ports out of `client-ca.pem`, if it is there.
-    ///
-    /// # Errors
-    /// When the file cannot be read or written.
+    /// Removes a retired server CA from `client-ca.pem`, if present.
     pub(crate) fn forget(&self, former: &str) -> anyhow::Result<()> {
         let known = pki::certificates(&input::read_certificates(&self.0.client_ca())?)?;
         let left: Vec<&str> =
@@ -148,9 +137,6 @@ impl Authorities {
 
     /// Rewrites `client-ca.pem` so that it trusts `server_ca` directly, and none of the server CAs that the client CA
     /// has cross-signed. Later server CAs are not cross-signed. Returns the path of the file.
-    ///
-    /// # Errors
-    /// A file that cannot be read or written.
     pub(crate) fn trust_only(&self, server_ca: &str) -> anyhow::Result<PathBuf> {
         let path = self.0.client_ca();
         let mut bundle = pki::certificates(&input::read_certificates(&path)?)?;
@@ -163,7 +149,7 @@ impl Authorities {
         Ok(path)
     }
 
-    /// The files of the certificate and of the key.
+    /// Returns the certificate path and the key path.
     fn files(&self, role: AuthorityRole) -> [PathBuf; 2] {
         match role {
             AuthorityRole::Node => [self.0.node_ca(), self.0.node_ca_key()],
@@ -172,7 +158,7 @@ impl Authorities {
     }
 }
 
-/// The file of an authority that the cluster may not have taken yet.
+/// Returns the path for a pending CA, which the cluster may not have accepted yet.
 fn next_to(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(".next");

@@ -1,7 +1,7 @@
-//! Files that a shell sources, so that the `conclave` command and the AWS tools find a cluster.
+//! Shell environment files that point the `conclave` command and the AWS tools at a cluster.
 //!
-//! `operator/env` is written by `init`. It knows more nodes with each `issue-node`, and fewer with each `cluster
-//! remove-node` that is given with the directory at hand.
+//! `init` writes `operator/env`. Each `issue-node` adds a node to it, and `cluster remove-node` removes one if the
+//! operator directory is available.
 
 use files::Access;
 use types::AccessKeyId;
@@ -15,8 +15,8 @@ const SECRET_ACCESS_KEY: &str = "AWS_SECRET_ACCESS_KEY";
 const AWS_ENDPOINT_URL: &str = "AWS_ENDPOINT_URL";
 const CONCLAVE_ENDPOINTS: &str = "CONCLAVE_ENDPOINTS";
 
-/// Lines that find the files beside `env` where the directory was moved or copied. Only bash and zsh know which file
-/// they read; other shells go by the paths above.
+/// Shell code that locates the files relative to `env`, in case the directory was moved or copied. Only bash and zsh
+/// expose the path of a sourced file; other shells use the absolute paths that precede this code.
 const HERE: &str = r#"
 # The same files, where this directory lies now: bash and zsh know it, other shells go by the paths above.
 _conclave=
@@ -33,10 +33,10 @@ fi
 unset _conclave
 "#;
 
-/// Writes the operator's `env` anew, for the nodes that were issued until now and not removed.
+/// Rewrites the operator's `env` file to list the nodes that have been issued and not removed.
 ///
-/// `credentials` are those of a new cluster; later the ones in the file stay. So does an address for the AWS tools that
-/// is none of a node, such as that of a load balancer.
+/// `credentials` is set for a new cluster; otherwise the file keeps its existing access key. An AWS endpoint URL that
+/// does not belong to a node, such as a load balancer's, is also kept.
 pub(super) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -> anyhow::Result<()> {
     let (cluster, _) = operator.read_cluster()?;
     let operator = OperatorDir(std::path::absolute(&operator.0)?);
@@ -76,19 +76,19 @@ fn url(address: &str) -> String {
     format!("https://{address}")
 }
 
-/// The address for the AWS tools that an operator has put into the file.
+/// Returns the AWS endpoint URL if the operator has changed it to something other than a node's address.
 fn chosen_url(text: &str) -> Option<&str> {
     let nodes = value(text, CONCLAVE_ENDPOINTS)?;
     value(text, AWS_ENDPOINT_URL).filter(|chosen| nodes.split(',').all(|node| url(node) != *chosen))
 }
 
-/// The value of a variable that is not written with a quote in it.
+/// Returns the value of an exported variable. The value must not contain a quote.
 fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let line = text.lines().find_map(|line| line.strip_prefix("export ")?.strip_prefix(name)?.strip_prefix('='))?;
     Some(line.trim_matches('\''))
 }
 
-/// The access key in a file that [`key_lines`] has begun.
+/// Parses the access key that [`key_lines`] wrote at the start of a file.
 pub fn read_key(text: &str) -> Option<Credentials> {
     Some(Credentials {
         access_key_id: AccessKeyId::parse(value(text, ACCESS_KEY_ID)?)?,
@@ -120,7 +120,7 @@ mod tests {
     use crate::commands::operator::issue_node::tests::{operator, options};
     use crate::commands::operator::{issue_node, take_out};
 
-    /// The variable as a shell has it that has read the file.
+    /// Returns the variable's value after `shell` has sourced the file.
     fn sourced(shell: &str, env: &Path, name: &str) -> String {
         let script = format!(". \"$0\" && printf %s \"${name}\"");
         let output = Command::new(shell).args(["-euc", &script]).arg(env).env_clear().output().unwrap();
@@ -148,7 +148,7 @@ mod tests {
         assert_eq!(sourced("sh", &operator.env(), CONCLAVE_ENDPOINTS), "n2:7400,n3:7400");
         assert_eq!(sourced("sh", &operator.env(), AWS_ENDPOINT_URL), "https://n2:7400");
 
-        // The address of a load balancer stays.
+        // A load balancer's address is preserved.
         let text = files::read_text(&operator.env()).unwrap();
         let text = text.replace("AWS_ENDPOINT_URL=https://n2:7400", "AWS_ENDPOINT_URL=https://all:443");
         std::fs::write(operator.env(), text).unwrap();
@@ -160,7 +160,7 @@ mod tests {
         for (name, path) in [("CONCLAVE_CA", moved.client_ca()), ("CONCLAVE_KEY", moved.root_key())] {
             assert_eq!(PathBuf::from(sourced("bash", &moved.env(), name)), path);
         }
-        // Another cluster's files, or none, are left alone.
+        // A CA file outside this operator directory changes nothing.
         assert_eq!(take_out(&temp.path().join("client-ca.pem"), NodeId(2)).unwrap(), None);
     }
 

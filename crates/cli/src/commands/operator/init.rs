@@ -1,4 +1,4 @@
-//! `operator init`: everything that a new cluster starts with.
+//! `operator init`: generates the keys, certificates and bootstrap files of a new cluster.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -23,9 +23,9 @@ use super::authorities::{NODE_CA, SERVER_CA};
 use super::issue_node::IssuedToken;
 use super::{ClusterFile, OperatorDir, discard, must_be_empty};
 
-/// Letters and digits that AWS's access key ids are made of.
+/// The characters that AWS uses in access key IDs.
 const KEY_ID_ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-/// Sixty-four characters, so that a random byte chooses one without bias.
+/// Exactly 64 characters, so that a random byte selects one without modulo bias.
 const SECRET_ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /// The root access key.
@@ -35,7 +35,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Draws a key of AWS's form: `AKIA` and 16 characters, and a secret of 40.
+    /// Generates a key in AWS's format: an ID of `AKIA` plus 16 characters, and a 40-character secret.
     pub fn draw() -> Self {
         let pick = |alphabet: &[u8], byte: u8| char::from(alphabet[usize::from(byte) % alphabet.len()]);
         let id: String = key_service::random::<16>().iter().map(|byte| pick(KEY_ID_ALPHABET, *byte)).collect();
@@ -53,7 +53,6 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// The options of a new cluster.
 #[derive(Debug)]
 pub struct InitOptions {
     pub account: AccountId,
@@ -63,15 +62,15 @@ pub struct InitOptions {
     pub provider: InitProvider,
 }
 
-/// The provider of the new cluster's root key. Others can be added to the cluster when it runs.
+/// The new cluster's root key provider. More can be added once the cluster is running.
 pub enum InitProvider {
-    /// A file that every node gets.
+    /// A keyfile that is copied to every node.
     Keyfile,
-    /// A passphrase, and the cost of trying one.
+    /// A passphrase and its key derivation cost.
     Passphrase(Zeroizing<Vec<u8>>, PassphraseCost),
-    /// Shares, so many of which are needed.
+    /// Shamir shares, of which `threshold` are required to unseal.
     Shamir { shares: u8, threshold: u8 },
-    /// A token, which may have to make the key first.
+    /// A PKCS#11 token. If `create_key` is set, the token generates the key first.
     Pkcs11 { token: Token, create_key: bool },
 }
 
@@ -86,12 +85,12 @@ impl fmt::Debug for InitProvider {
     }
 }
 
-/// The result.
+/// The result of [`init`].
 pub struct Made {
     pub cluster: ClusterId,
     pub dir: PathBuf,
     pub credentials: Credentials,
-    /// Shares of the root key, if it has some. They cannot be shown again.
+    /// The unseal shares, if the provider is Shamir. They cannot be shown again.
     pub shares: Vec<Zeroizing<String>>,
 }
 
@@ -123,10 +122,10 @@ impl Made {
     }
 }
 
-/// Makes the operator's directory of a new cluster.
+/// Creates the operator directory for a new cluster.
 ///
 /// # Errors
-/// A directory that is not empty, or one that cannot be written. Nothing of a cluster that was not made whole is left.
+/// Fails if the directory is not empty or not writable. Partially written files are removed.
 pub fn init(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<Made> {
     must_be_empty(&dir.0)?;
     let was_there = dir.0.exists();
@@ -177,12 +176,12 @@ fn make(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<Made> {
         account_id: options.account.to_string(),
         regions: options.regions.iter().map(|region| region.as_str().to_owned()).collect(),
     };
-    // Last: a directory without it is not complete.
+    // Written last, because its presence marks the directory as complete.
     files::create(&dir.cluster(), Access::Public, &serde_json::to_vec_pretty(&file)?)?;
     Ok(Made { cluster, dir: dir.0.clone(), credentials: options.credentials, shares })
 }
 
-/// The first provider, and the shares by which it opens, if it has some.
+/// The initial root key provider and its unseal shares, if any.
 struct FirstProvider {
     provider: Box<dyn RootKeyProvider>,
     shares: Vec<Zeroizing<String>>,
@@ -222,7 +221,7 @@ fn bootstrap(barrier: &Barrier, account: AccountId, credentials: &Credentials, r
         idempotency_key: IdempotencyKey::generate().seal(barrier).into(),
         default_key,
         default_key_material: KeyMaterial::generate(account, default_key, 1).seal(barrier).into(),
-        // The first node puts its own newest level here, so a server of another release can read the file.
+        // The first node replaces this with the newest level it supports, so a server of any release can read the file.
         level: Level::FIRST,
     }
 }
@@ -234,7 +233,8 @@ fn first_authority(barrier: &Barrier, role: AuthorityRole, authority: &Certifica
     NewAuthority { role, number: 1, certificate: certificate.into(), key: key.into(), by_former: None }
 }
 
-/// A file for the first node: a proposal, sealed, so that the node proposes the same one however often it starts.
+/// Encodes and encrypts a bootstrap proposal for the first node. Storing the whole proposal makes the node submit the
+/// same one after every restart.
 fn sealed(barrier: &Barrier, name: &[u8], command: Command) -> Vec<u8> {
     let id = ProposalId(key_service::random());
     let proposal = encode_proposal(&Proposal { id, principal: Principal::System, decided_at: 0, command });

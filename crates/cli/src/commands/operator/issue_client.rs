@@ -1,4 +1,4 @@
-//! `operator issue-client`: a certificate by which a service is known.
+//! `operator issue-client`: issues a client certificate that identifies a service.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -6,14 +6,10 @@ use std::time::SystemTime;
 use super::issue_node::{authority, write_issued};
 use super::{OperatorDir, must_be_empty};
 
-/// The common name, which no program looks at: the URI may be longer than a common name can be.
+/// A fixed common name that nothing checks. The identifying URI can exceed the length limit of a common name.
 const COMMON_NAME: &str = "conclave client";
 
-/// Makes a client's certificate and key, and puts beside them the authority of the nodes that it will talk to.
-///
-/// # Errors
-/// A directory that is not empty or cannot be written, an operator's directory that cannot be read, or a URI that names
-/// no client.
+/// Writes a client certificate, its key and the CA bundle for verifying the nodes to `out`, which must be empty.
 pub(crate) fn issue_client(operator: &OperatorDir, out: &Path, uri: &str) -> anyhow::Result<()> {
     must_be_empty(out)?;
     let client_ca = authority(&operator.client_ca(), &operator.client_ca_key())?;

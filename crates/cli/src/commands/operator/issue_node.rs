@@ -1,4 +1,4 @@
-//! `operator issue-node`: the directory that goes to a node's machine.
+//! `operator issue-node`: generates the directory that is copied to a node's machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -20,12 +20,12 @@ use types::{AccountId, ClusterId, NodeId};
 use super::{OperatorDir, bracketed, discard, must_be_empty};
 use crate::input;
 
-/// The file of a node's directory that the PIN of its token goes into.
+/// The file in a node directory that holds the PKCS#11 token's PIN.
 const PIN_FILE: &str = "token.pin";
-/// Bytes of a segment of the log where nodes share a machine.
+/// The log segment size for nodes that share a machine.
 const SHARED_SEGMENT_BYTES: u64 = 4 << 20;
 
-/// The addresses at which a node listens and is reached.
+/// A node's listen and advertised addresses.
 #[derive(Clone, Debug)]
 pub struct NodeAddresses {
     pub client_listen: SocketAddr,
@@ -34,58 +34,57 @@ pub struct NodeAddresses {
     pub peer_advertise: String,
 }
 
-/// The share that the node takes of its machine.
+/// How much of its machine's resources a node is configured to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tuning {
-    /// Alone on its machine.
+    /// The node has a dedicated machine.
     Default,
-    /// With the other nodes of its cluster: one thread for requests, and a log in short segments, because each segment
-    /// is written in full before it is used.
+    /// The node shares a machine with the rest of its cluster. It uses one worker thread and small log segments,
+    /// because each segment is preallocated by writing it in full.
     Shared,
 }
 
-/// The options of a node.
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
     pub id: NodeId,
-    /// Names and addresses in the certificates.
+    /// The host names and IP addresses to put in the certificates.
     pub hosts: Vec<String>,
     pub addresses: NodeAddresses,
-    /// True if the node starts the cluster.
+    /// Whether this node bootstraps the cluster.
     pub first: bool,
-    /// The path that the directory will have on the node's machine.
+    /// The directory's path on the node's machine.
     pub install_dir: PathBuf,
-    /// The path that the content of `data` will have there.
+    /// The data directory's path on the node's machine.
     pub data_dir: PathBuf,
     pub tuning: Tuning,
-    /// True if peers may unseal the node, and the node its peers.
+    /// Whether this node may unseal its peers and be unsealed by them.
     pub peer_unseal: bool,
 }
 
-/// The result.
+/// The result of [`issue_node`].
 #[derive(Clone, Debug)]
 pub struct Issued {
-    /// The node's configuration, where it was made.
+    /// The local path of the generated configuration file.
     pub config: PathBuf,
-    /// The path at which the node's machine needs the PIN of its token, if it has one.
+    /// Where the node expects its PKCS#11 PIN file, if it uses a token.
     pub pin_file: Option<PathBuf>,
 }
 
-/// The record of a node in the operator's directory.
+/// The operator directory's record of a node ID.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Remembered {
     hosts: Vec<String>,
-    /// Time when the id was given, or removed without ever having been given.
+    /// When the ID was issued or, if it never was, when it was removed.
     at: String,
-    /// `host:port` of its client port; older records lack it.
+    /// The client port's `host:port`. Missing from older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     client_address: Option<String>,
-    /// True for a node that was taken out of the cluster.
+    /// Whether the node has been removed from the cluster.
     #[serde(default)]
     removed: bool,
 }
 
-/// A token as the operator's directory remembers it. Its PIN is not there.
+/// The PKCS#11 token settings stored in the operator directory. They exclude the PIN.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct IssuedToken {
@@ -113,11 +112,10 @@ impl IssuedToken {
     }
 }
 
-/// Makes a node's directory.
+/// Creates a node directory in `out`.
 ///
 /// # Errors
-/// A directory that is not empty or cannot be written, an operator's directory that cannot be read, a second first
-/// node, or an id that was given before.
+/// Fails on I/O errors, if `out` is not empty, if the ID was issued before, or if a first node is requested twice.
 pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> anyhow::Result<Issued> {
     must_be_empty(out)?;
     let (cluster_file, cluster) = operator.read_cluster()?;
@@ -127,11 +125,11 @@ pub fn issue_node(operator: &OperatorDir, out: &Path, options: &NodeOptions) -> 
     let was_there = out.exists();
     let made =
         make_node(operator, out, options, (&cluster_file, &certificates, beginnings.as_slice())).inspect_err(|_| {
-            // No machine has the files, so the id is free again. The first failure is the one to report.
+            // No machine has received the files, so release the ID. Report the original error, not a cleanup error.
             discard(out, was_there);
             let _kept = files::remove(&operator.issued().join(options.id.to_string()));
         })?;
-    // The files start one cluster, once.
+    // The bootstrap files must be used only once.
     beginnings.iter().try_for_each(|(name, _)| files::remove(&operator.0.join(name)))?;
     Ok(made)
 }
@@ -163,31 +161,27 @@ fn make_node(
     Ok(Issued { config, pin_file: token.map(|_| options.install_dir.join(PIN_FILE)) })
 }
 
-/// The files of the first node of a restored cluster, beside its data.
+/// The files, other than its data, that the first node of a restored cluster needs.
 #[derive(Debug)]
 pub struct RestoredFiles<'a> {
     pub cluster: ClusterId,
-    /// Regions that the cluster serves; the first one is the default.
+    /// The regions that the cluster serves. The first is the default.
     pub regions: Vec<String>,
-    /// The certificate of the peer port.
+    /// The peer port certificate.
     pub node: &'a IssuedCertificate,
-    /// The certificate of the client port.
+    /// The client port certificate.
     pub server: &'a IssuedCertificate,
-    /// Authorities of nodes, PEM.
+    /// The node CAs, in PEM.
     pub node_ca: &'a str,
-    /// Authorities of clients, PEM, and those that clients on the node's machine need.
+    /// The client CAs, plus the CAs that clients on the node's machine need, in PEM.
     pub client_ca: &'a str,
-    /// The keyfile that opens the keyring, if one does.
+    /// The keyfile that unseals the keyring, if any.
     pub keyfile: Option<&'a Path>,
-    /// The token that does, with the file of its PIN.
+    /// The PKCS#11 token that unseals the keyring, if any, and its PIN file.
     pub token: Option<&'a Token>,
 }
 
-/// Writes the files of a node that a restore makes into the directory that it will run from. The configuration comes
-/// last.
-///
-/// # Errors
-/// A file that is there already, or cannot be written.
+/// Writes a restored node's files to its install directory, the configuration last. Never overwrites a file.
 pub fn write_restored(options: &NodeOptions, made: &RestoredFiles<'_>) -> anyhow::Result<()> {
     let out = &options.install_dir;
     let tls = out.join("tls");
@@ -212,14 +206,13 @@ pub fn write_restored(options: &NodeOptions, made: &RestoredFiles<'_>) -> anyhow
     files::create(&out.join("conclave.toml"), Access::Private, text.as_bytes())
 }
 
-/// Issues new certificates to a node that has its data: `tls/` and nothing else. The node's other files are newer on
-/// its machine, above all its keyring, without which its data is lost.
+/// Issues new certificates for an existing node, writing only `tls/`. The node's own copies of the other files are
+/// newer and must not be replaced: without its current keyring, its data is lost.
 ///
-/// Without `hosts` they are those of the old certificates.
+/// If `hosts` is empty, the hosts of the previous certificates are reused.
 ///
 /// # Errors
-/// A directory that is not empty or cannot be written, an operator's directory that cannot be read, or an id that was
-/// never given.
+/// Fails on I/O errors, if `out` is not empty, or if the ID was never issued or has been removed.
 pub fn reissue_node(operator: &OperatorDir, out: &Path, id: NodeId, hosts: Vec<String>) -> anyhow::Result<PathBuf> {
     must_be_empty(out)?;
     let (_, cluster) = operator.read_cluster()?;
@@ -245,12 +238,12 @@ pub fn reissue_node(operator: &OperatorDir, out: &Path, id: NodeId, hosts: Vec<S
     Ok(tls)
 }
 
-/// The certificates of a node, and the authorities that it trusts.
+/// A node's certificates and the CAs that it trusts.
 struct Certificates {
     node: IssuedCertificate,
     server: IssuedCertificate,
     node_ca: CertificateAuthority,
-    /// The file as clients have it, so that it serves clients on the node's machine too.
+    /// The same bundle that clients use, so that it also works for clients on the node's machine.
     client_ca: String,
 }
 
@@ -276,10 +269,7 @@ impl Certificates {
     }
 }
 
-/// Issues a client certificate for the root of an account.
-///
-/// # Errors
-/// A directory that is not empty or cannot be written, and an operator's directory that cannot be read.
+/// Issues a client certificate for an account's root user into `out`, which must be empty.
 pub fn issue_root(operator: &OperatorDir, account: AccountId, out: &Path) -> anyhow::Result<()> {
     must_be_empty(out)?;
     let (file, cluster) = operator.read_cluster()?;
@@ -291,7 +281,7 @@ pub fn issue_root(operator: &OperatorDir, account: AccountId, out: &Path) -> any
     write_issued(out, "root", &issued)
 }
 
-/// Notes that the id is given, before anything is: there must not be two nodes with one id.
+/// Records the ID as issued before any file is written, so that two nodes can never share an ID.
 fn remember(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()> {
     files::private_dir(&operator.issued())?;
     let file = operator.issued().join(options.id.to_string());
@@ -317,7 +307,7 @@ fn remember(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()>
     files::create(&file, Access::Public, &serde_json::to_vec(&given)?)
 }
 
-/// The reason why a removed id gets no certificates.
+/// Returns the error message for an ID that has been removed.
 fn was_removed(id: NodeId) -> String {
     format!(
         "the id {id} was removed from the cluster, which refuses it for good. Choose a new id, and leave --reissue out: \
@@ -325,12 +315,9 @@ fn was_removed(id: NodeId) -> String {
     )
 }
 
-/// Notes that an id was removed from the cluster, where its operator's directory is the one that the authority lies in.
-/// An id that was never issued is used up all the same. Returns the `env` that names the node no more; `None` if it
-/// never did.
+/// Marks a node ID as removed, if `client_ca` is in an operator directory. An ID that was never issued is also retired.
 ///
-/// # Errors
-/// When the directory cannot be read or written.
+/// Returns the path of the `env` file that no longer lists the node, or `None` if it never did.
 pub(crate) fn take_out(client_ca: &Path, id: NodeId) -> anyhow::Result<Option<PathBuf>> {
     let Some(dir) = client_ca.parent() else { return Ok(None) };
     let operator = OperatorDir(dir.to_owned());
@@ -353,8 +340,8 @@ pub(crate) fn take_out(client_ca: &Path, id: NodeId) -> anyhow::Result<Option<Pa
     Ok(remembered.client_address.map(|_| operator.env()))
 }
 
-/// The client ports of the nodes that were issued and not removed, by their ids, each once: a node may have taken
-/// another's place.
+/// Returns the client addresses of issued nodes that have not been removed, ordered by ID. Duplicates are dropped,
+/// since a replacement node may reuse an address.
 pub(super) fn issued_addresses(operator: &OperatorDir) -> anyhow::Result<Vec<String>> {
     let mut issued = BTreeMap::new();
     for entry in std::fs::read_dir(operator.issued()).into_iter().flatten() {
@@ -367,10 +354,10 @@ pub(super) fn issued_addresses(operator: &OperatorDir) -> anyhow::Result<Vec<Str
     Ok(issued.into_values().filter(|address| seen.insert(address.clone())).collect())
 }
 
-/// A file that only the first node gets: its name and its content.
+/// The name and contents of a file that only the first node receives.
 type Beginning = (&'static str, Vec<u8>);
 
-/// The files that start the cluster. Older directories have no authorities among them.
+/// Reads the bootstrap files. Older directories have no CA file among them.
 fn read_beginnings(operator: &OperatorDir) -> anyhow::Result<Vec<Beginning>> {
     let path = operator.bootstrap();
     if !path.exists() && operator.issued().exists() {
@@ -430,7 +417,7 @@ fn configuration(
     writeln!(toml, "advertise = {}", text(&addresses.peer_advertise))?;
     writeln!(toml, "certificate = {}\nkey = {}", at("tls/node.pem"), at("tls/node.key"))?;
     writeln!(toml, "node_ca = {}", at("tls/node-ca.pem"))?;
-    // Nodes on other ports, or on loopback, may share a machine where 7402 is the port of the next one.
+    // Nodes on loopback or on non-default ports may share a machine, where another node could be using port 7402.
     let (client, peer) = (addresses.client_listen, addresses.peer_listen);
     let off = if (client.port(), peer.port()) == (7400, 7401) && !client.ip().is_loopback() { "" } else { "# " };
     writeln!(toml, "\n{off}[console]\n{off}listen = {}", text(&SocketAddr::new(client.ip(), 7402)))?;
@@ -511,7 +498,7 @@ pub(super) mod tests {
         issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
         crate::commands::operator::env::write(&operator, None).unwrap();
         assert_eq!(take_out(&operator.client_ca(), NodeId(2)).unwrap(), Some(operator.env()));
-        // The id was mistyped, and is used up.
+        // A mistyped ID is retired too.
         for _ in 0..2 {
             assert_eq!(take_out(&operator.client_ca(), NodeId(3)).unwrap(), None);
         }
@@ -561,7 +548,7 @@ pub(super) mod tests {
         };
         assert_eq!(made(Path::new("b")), BTreeSet::from(["tls".to_owned()]));
         assert_eq!(made(Path::new("b/tls")), made(Path::new("a/tls")));
-        // The hosts of the last ones count.
+        // The most recently issued hosts are remembered.
         reissue("c", &["elsewhere"]).unwrap();
         let remembered: Remembered = serde_json::from_str(&read_text(&operator.issued().join("2")).unwrap()).unwrap();
         assert_eq!(remembered.hosts, ["elsewhere"]);

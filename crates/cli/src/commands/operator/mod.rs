@@ -1,7 +1,8 @@
-//! The work of an operator before there is a cluster: authorities, root key, keyring, certificates.
+//! Offline operator commands that set up a cluster: certificate authorities, root key, keyring and certificates.
 //!
-//! All of it happens on the operator's machine, without a network. The cluster trusts the directory that `init` makes.
-//! So the directory is kept offline, and only the files that `issue-node` puts into a node's directory go to a node.
+//! These run on the operator's machine and need no network. The cluster trusts the directory that `init` creates, so
+//! that directory must be kept offline. Only the files that `issue-node` writes to a node directory are copied to a
+//! node.
 
 pub(crate) mod args;
 mod authorities;
@@ -31,12 +32,12 @@ pub use self::issue_node::{
     Issued, NodeAddresses, NodeOptions, RestoredFiles, Tuning, issue_node, issue_root, reissue_node, write_restored,
 };
 
-/// The data directory of a node that systemd runs: its StateDirectory.
+/// The default data directory under systemd, inside the unit's `StateDirectory`.
 const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
 
 const WHICH_TOKEN: &str = "--provider pkcs11: which token? Give --pkcs11-module, --pkcs11-token and --pkcs11-pin-file";
 
-/// The files of the operator's directory.
+/// The layout of the operator directory.
 #[derive(Clone, Debug)]
 pub struct OperatorDir(pub PathBuf);
 
@@ -51,30 +52,30 @@ macro_rules! paths {
 }
 
 paths! {
-    /// Cluster id, account and regions.
+    /// The cluster ID, account and regions.
     cluster = "cluster.json";
     node_ca = "node-ca.pem";
     node_ca_key = "node-ca.key";
-    /// The authority of clients. All who trust it take the certificates of client ports too.
+    /// The client CA. Anyone who trusts this file also accepts the client port certificates.
     client_ca = "client-ca.pem";
     client_ca_key = "client-ca.key";
-    /// The authority of client ports; older directories have none.
+    /// The CA for client port certificates. Older directories have none.
     server_ca = "server-ca.pem";
     server_ca_key = "server-ca.key";
     /// The root client certificate, for the `conclave` command.
     root_certificate = "root.pem";
     root_key = "root.key";
-    /// Opens the root key.
+    /// The keyfile that unwraps the root key.
     keyfile = "root.keyfile";
-    /// The barrier terms, sealed.
+    /// The encrypted barrier key terms.
     keyring = "keyring";
-    /// The first proposal of the first node, sealed.
+    /// The first node's encrypted bootstrap proposal.
     bootstrap = "bootstrap";
-    /// The token that opens the root key, without its PIN.
+    /// The PKCS#11 token that unwraps the root key, without its PIN.
     token = "token.json";
-    /// One file for each node id that was given.
+    /// Contains one file per issued node ID.
     issued = "issued";
-    /// The variables that a shell sources, so that commands find the cluster.
+    /// Shell variables that point commands at the cluster.
     env = "env";
 }
 
@@ -88,7 +89,6 @@ pub(crate) struct ClusterFile {
 }
 
 impl OperatorDir {
-    /// Reads `cluster.json`.
     pub(crate) fn read_cluster(&self) -> anyhow::Result<(ClusterFile, ClusterId)> {
         let text = files::read_text(&self.cluster())?;
         let file: ClusterFile = serde_json::from_str(&text)?;
@@ -97,7 +97,6 @@ impl OperatorDir {
     }
 }
 
-/// Runs an operator's command.
 pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()> {
     match command {
         OperatorCommand::Init(args) => {
@@ -218,17 +217,18 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
     }
 }
 
-/// Refuses to write among files that are there already.
+/// Fails if `dir` already contains files.
 fn must_be_empty(dir: &Path) -> anyhow::Result<()> {
     let is_empty = std::fs::read_dir(dir).map_or(true, |mut entries| entries.next().is_none());
     if is_empty { Ok(()) } else { Err(Usage(format!("{} is not empty; nothing was written", dir.display())).into()) }
 }
 
-/// Takes back what was made in a directory that [`must_be_empty`] has found empty, or has not found.
+/// Removes everything written to a directory that passed [`must_be_empty`], and the directory itself unless it existed
+/// before.
 fn discard(dir: &Path, was_there: bool) {
     for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
         let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
-        // A file that stays is in the way of the next attempt, which says so.
+        // Best effort: the next attempt reports any leftover file.
         let _left = if is_dir { std::fs::remove_dir_all(entry.path()) } else { std::fs::remove_file(entry.path()) };
     }
     if !was_there {
@@ -236,12 +236,12 @@ fn discard(dir: &Path, was_there: bool) {
     }
 }
 
-/// Reads an account id from the command line.
+/// Parses the `--account-id` argument.
 pub fn account(text: &str) -> anyhow::Result<AccountId> {
     text.parse().map_err(|error| Usage(format!("--account-id {text}: {error}")).into())
 }
 
-/// Reads region names from the command line. Any name will do that is not a slip of one of AWS's.
+/// Parses the `--region` arguments. Custom names are accepted unless they look like a misspelled AWS region.
 pub fn regions(names: &[String]) -> anyhow::Result<Vec<types::Region>> {
     let parse = |name: &String| {
         if let Some(meant) = region_meant(name) {
@@ -252,8 +252,8 @@ pub fn regions(names: &[String]) -> anyhow::Result<Vec<types::Region>> {
     names.iter().map(parse).collect()
 }
 
-/// The region of AWS that a name looks like a slip of. A direction with another number is none, nor is a name that
-/// begins otherwise than AWS's.
+/// Returns the AWS region that `name` is probably a typo of. A name that ends in a valid direction and any number, or
+/// that has a non-AWS prefix, is not considered a typo.
 fn region_meant(name: &str) -> Option<&'static str> {
     const REGIONS: [&str; 34] = [
         "af-south-1",
@@ -304,7 +304,7 @@ fn region_meant(name: &str) -> Option<&'static str> {
     (fewest <= MOST_SLIPS).then_some(region)
 }
 
-/// An IPv6 address in brackets, as it stands before a port.
+/// Wraps an IPv6 address in brackets so that a port can follow it.
 pub fn bracketed(host: &str) -> String {
     if host.parse::<std::net::Ipv6Addr>().is_ok() { format!("[{host}]") } else { host.to_owned() }
 }

@@ -1,4 +1,4 @@
-//! `conclave policy`.
+//! Arguments of `conclave policy`.
 
 use clap::{Subcommand, ValueEnum};
 
@@ -8,47 +8,50 @@ use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IamPolicyCommand {
-    /// Explains a decision: the statement that decides, and what would be needed for the opposite.
+    /// Explain why a request is allowed or denied.
+    ///
+    /// Shows the deciding statement and what would change the decision.
     Explain {
-        /// Caller: the name of a user or a role (`role/NAME` if a user has it too), or the ARN of a user, a role, a
-        /// session of one, an OIDC provider, or the account's root.
+        /// Caller: a user or role name (`role/NAME` if a user has the same name), or the ARN of a user, role, session,
+        /// OIDC provider or root user.
         #[arg(long)]
         principal: String,
-        /// Action, `service:Operation`.
+        /// Action, as `service:Operation`.
         #[arg(long)]
         action: String,
-        /// To what: an ARN, or the name of a secret or a key.
+        /// Resource: an ARN, or the name of a secret or key.
         #[arg(long)]
         resource: Option<String>,
-        /// A condition key that the request has, beside those that the cluster fills in by itself; may be given several
-        /// times, also for several values of one key.
+        /// Condition key to add to those the cluster sets itself. Repeat for more keys, or for more values of one key.
         #[arg(long, value_name = "KEY=VALUE")]
         context: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the principals that can read a secret, or do something else to it.
+    /// List the principals that can read a secret or perform another action on it.
     Who {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// Action, `service:Operation` [default: secretsmanager:GetSecretValue].
+        /// Action, as `service:Operation` [default: secretsmanager:GetSecretValue].
         #[arg(long)]
         action: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Tries a policy on the calls that the audit trail has, as if it was the only one of their callers. Ends with status
-    /// 1 if it would deny what was allowed.
+    /// Test a policy against calls recorded in the audit trail.
+    ///
+    /// Evaluates it as if it were each caller's only policy. Exits 1 if it would deny a call that was allowed.
     Replay {
         #[command(flatten)]
         replay: ReplayArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Finds statements that probably do not do what was meant. It asks no cluster. Ends with status 1 if it found
-    /// something.
+    /// Check a policy for likely mistakes.
+    ///
+    /// Works offline. Exits 1 if there are findings.
     Lint {
-        /// Kind of thing that the policy belongs to.
+        /// Policy type.
         #[arg(long, value_enum, default_value_t)]
         kind: KindOfPolicy,
         #[command(flatten)]
@@ -56,14 +59,13 @@ pub(crate) enum IamPolicyCommand {
     },
 }
 
-/// The kind of thing that a policy belongs to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum KindOfPolicy {
-    /// On a user, a group or a role, or as a boundary.
+    /// Policy or permissions boundary of a user, group or role.
     #[default]
     Identity,
-    /// On a secret or a key.
+    /// Policy of a secret or key.
     Resource,
-    /// On a role, to say who may use it.
+    /// Trust policy, which controls who may assume a role.
     Trust,
 }

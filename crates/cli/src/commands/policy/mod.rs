@@ -1,4 +1,4 @@
-//! `conclave policy`: questions about policies.
+//! `conclave policy`: explaining, auditing and linting policies.
 
 pub(crate) mod args;
 mod replay;
@@ -24,7 +24,6 @@ use crate::input::read_policy;
 use crate::output::{Output, Table, note, warn};
 use crate::parser::values::pair;
 
-/// Runs a question.
 pub(crate) fn run(command: IamPolicyCommand, output: Output) -> anyhow::Result<()> {
     match command {
         IamPolicyCommand::Explain { principal, action, resource, context, connection } => {
@@ -67,7 +66,7 @@ async fn explain(
     Ok(identity.explain_decision(request).await?)
 }
 
-/// The ARN of a principal that may be given by its name alone, or as `user/NAME` or `role/NAME`.
+/// Resolves a principal given as an ARN, a bare name, `user/NAME` or `role/NAME` to its ARN.
 async fn arn_of(identity: &Identity, given: String) -> anyhow::Result<String> {
     if given.starts_with("arn:") {
         return Ok(given);
@@ -90,7 +89,7 @@ async fn arn_of(identity: &Identity, given: String) -> anyhow::Result<String> {
     }
 }
 
-/// A key that is given several times has several values.
+/// Parses `KEY=VALUE` condition keys. A repeated key becomes multivalued.
 fn context_entries(given: &[String]) -> anyhow::Result<Vec<ContextEntry>> {
     let mut entries = BTreeMap::<&str, Vec<String>>::new();
     for text in given {
@@ -141,14 +140,13 @@ fn lint(kind: KindOfPolicy, text: &str, output: Output) -> anyhow::Result<()> {
     })?;
     anyhow::ensure!(lints.is_empty(), "{} found", lints.len());
     if output != Output::Json {
-        // Not among the findings, which scripts count.
+        // Goes to stderr, because scripts count the lines on stdout.
         note("nothing found");
     }
     Ok(())
 }
 
-/// Warns of what is probably not meant in a policy that is about to be stored. One that cannot be read is left to the
-/// nodes.
+/// Prints lint warnings for a policy that is about to be stored. Parse errors are left for the server to report.
 pub(super) fn warn_of(text: &str, kind: Kind) {
     let lints = Policy::parse(text, kind).map(|policy| policy::lint(&policy, kind)).unwrap_or_default();
     lints.iter().for_each(|lint| warn(&line(lint)));

@@ -1,4 +1,4 @@
-//! `conclave policy replay`: the recorded calls of a cluster, decided again by a new policy.
+//! `conclave policy replay`: evaluates recorded calls against a new policy.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use crate::input::read_policy;
 use crate::output::{Output, Table, note, stdio, warn};
 use crate::parser::values::age;
 
-/// Condition keys whose values a record tells.
+/// Condition keys whose values can be recovered from an audit record.
 const KNOWN_KEYS: [&str; 9] = [
     "aws:currenttime",
     "aws:principalaccount",
@@ -31,30 +31,30 @@ const KNOWN_KEYS: [&str; 9] = [
     "aws:username",
 ];
 
-/// Equal calls: the caller, the action and the object.
+/// Groups identical calls by principal, action and resource.
 type Call = (String, String, String);
 
-/// The calls that a policy is tried on.
+/// Selects the recorded calls to replay against a policy.
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArgs {
-    /// File of the policy, `-` for stdin.
+    /// Policy file, or `-` for stdin.
     #[arg(long = "policy", value_name = "FILE")]
     pub(crate) document: PathBuf,
-    /// Only calls of this user, or of this session of a role.
+    /// Replay only calls by this user or role session.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
-    /// Greatest age of the calls: 12h or 30d.
+    /// Maximum age of the calls, such as 12h or 30d.
     #[arg(long, value_name = "AGE", value_parser = age, default_value = "30d")]
     pub(crate) since: Duration,
 }
 
-/// The change that a policy makes to equal calls.
+/// A group of calls whose decision the policy would change.
 struct Changed {
     calls: u64,
     is_allowed: bool,
 }
 
-/// Tells which calls a policy would decide in another way, if it was the only one of their callers.
+/// Reports the calls that a policy would decide differently if it were each caller's only policy.
 pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let text = read_policy(Some(&args.document))?;
     let policy = Policy::parse(&text, Kind::Identity).context("the policy cannot be read")?;
@@ -104,26 +104,26 @@ const fn effect(is_allowed: bool) -> &'static str {
     if is_allowed { "allowed" } else { "denied" }
 }
 
-/// The recorded decision about a call, and that of the policy. `None` for calls that policies do not decide.
+/// Returns the recorded decision and the new policy's decision, or `None` if policies do not apply to the call.
 fn decide_again(policy: &Policy, event: &Event, record: &Value) -> Option<(bool, bool, Call)> {
     let was_allowed = record["additionalEventData"]["decision"]["effect"].as_str()? == "Allow";
     let principal = record["userIdentity"]["arn"].as_str()?;
     let subject = Subject::from_arn(principal).filter(|subject| !matches!(subject.kind, SubjectKind::Root))?;
     let service = event.event_source.strip_suffix(".amazonaws.com").unwrap_or("conclave");
     let action = match (service, event.event_name.as_str()) {
-        // Operations whose permissions have other names.
+        // These operations are authorized under a different action name.
         ("kms", "ReEncrypt") => "kms:ReEncryptTo".to_owned(),
         ("cloudtrail", "SearchEvents") => "cloudtrail:LookupEvents".to_owned(),
         ("secretsmanager", "DescribeRotation") => "secretsmanager:DescribeSecret".to_owned(),
         ("secretsmanager", "RetryRotation" | "RollBackRotation") => "secretsmanager:RotateSecret".to_owned(),
         (service, name) => format!("{service}:{name}"),
     };
-    // A record may name resources of a request that policies know only as `*`.
+    // A record may list resources for a request that was authorized against `*`.
     let has_resource = record["additionalEventData"]["policyResource"] != "*";
     let resource = event.resources.first().filter(|_| has_resource).map(|resource| resource.resource_name.as_str());
     let mut context = Context::new();
     context.set("aws:SecureTransport", "true");
-    // Of a session, the key has the role.
+    // For a role session, `aws:PrincipalArn` is the role's ARN.
     let role = record["userIdentity"]["sessionContext"]["sessionIssuer"]["arn"].as_str();
     context.set("aws:PrincipalArn", role.unwrap_or(principal));
     for (key, value) in [

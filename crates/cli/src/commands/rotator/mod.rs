@@ -1,4 +1,4 @@
-//! `conclave rotator`.
+//! `conclave rotator`: registering, listing and testing rotators.
 
 pub(crate) mod args;
 
@@ -14,7 +14,6 @@ use crate::input;
 use crate::output::format::date;
 use crate::output::{Output, Table};
 
-/// Runs a command on rotators.
 pub(crate) fn run(command: RotatorCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {

@@ -1,4 +1,4 @@
-//! `conclave operator`, as far as it talks to a running cluster.
+//! Arguments of the `conclave operator` commands that need a running cluster.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,56 +12,65 @@ use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LiveCommand {
-    /// Shows for each node whether it is sealed, and what could unseal it.
+    /// Show whether each node is sealed and which providers can unseal it.
     SealStatus {
-        /// Ends with status 1 when a node is sealed, too.
+        /// Also exit 1 if any node is sealed.
         #[arg(long)]
         exit_code: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Seals all nodes. They stay sealed, over restarts too, until they are unsealed.
+    /// Seal all nodes.
+    ///
+    /// They stay sealed, even across restarts, until you unseal them.
     Seal {
-        /// Asks nothing; at a terminal the command wants a confirmation otherwise.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Unseals every node of the cluster that is sealed; without options, by the providers of the nodes' own
-    /// configuration.
+    /// Unseal every sealed node.
+    ///
+    /// Without options, uses the providers in each node's own configuration.
     Unseal {
         #[command(flatten)]
         attended: AttendedArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Adds, removes, lists and verifies the providers of the root key.
+    /// Manage the providers that protect the root key.
     #[command(subcommand)]
     Provider(ProviderCommand),
-    /// Makes a new barrier term, under which everything is sealed from now on.
+    /// Rotate the encryption barrier key.
+    ///
+    /// Starts a new barrier key term, under which all new data is encrypted.
     RotateBarrier {
         #[command(flatten)]
         attended: AttendedArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Makes a new root key under the providers that there are, all of which must be at hand.
+    /// Rotate the root key.
+    ///
+    /// The new key is wrapped by the existing providers, all of which must be available.
     RotateRoot {
         #[command(flatten)]
         attended: AttendedArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deals new shares, has enough of them typed in again, and takes the old ones away.
+    /// Replace the unseal shares.
+    ///
+    /// Generates new shares, asks you to re-enter a threshold of them, then removes the old ones.
     Rekey {
-        /// Shares that are dealt.
+        /// Number of shares to generate.
         #[arg(long, value_name = "N", default_value_t = 5)]
         shares: u8,
-        /// Shares that are needed.
+        /// Number of shares required to unseal.
         #[arg(long, value_name = "K", default_value_t = 3)]
         threshold: u8,
-        /// The provider whose shares are replaced [default: the only one with shares].
+        /// Provider whose shares to replace [default: the only Shamir provider].
         #[arg(long, value_name = "PROVIDER")]
         replaces: Option<String>,
         #[command(flatten)]
@@ -71,47 +80,49 @@ pub(crate) enum LiveCommand {
     },
 }
 
-/// The credentials that the operator types in, at the prompt or line by line on stdin: first the passphrase, then the
-/// shares, and last a new passphrase if there is one. An empty line ends the shares once there are enough.
+/// Credentials that the operator enters at a prompt, or one per line on stdin: the passphrase, then the shares, then
+/// any new passphrase. An empty line ends the shares once there are enough.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct AttendedArgs {
-    /// Asks for the passphrase; given twice, for two.
+    /// Prompt for a passphrase; pass twice for two passphrases.
     #[arg(long, action = ArgAction::Count)]
     pub(crate) with_passphrase: u8,
-    /// Asks for shares, one by one.
+    /// Prompt for unseal shares, one at a time.
     #[arg(long)]
     pub(crate) with_shares: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ProviderCommand {
-    /// Lists the providers.
+    /// List providers.
     List {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Opens the root key with each provider that is at hand on the node that answers.
+    /// Verify that each provider available on the responding node can unwrap the root key.
     Verify {
         #[command(flatten)]
         attended: AttendedArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Adds a provider; new shares are shown once.
+    /// Add a provider.
+    ///
+    /// New unseal shares are shown only once.
     Add {
-        /// Kind of the provider. Keyfile and token come from the configuration of the node that answers, and the other
-        /// nodes need them in theirs too.
+        /// Provider type. Keyfile and PKCS#11 settings come from the responding node's configuration; the other nodes
+        /// need them too.
         #[arg(value_enum)]
         kind: NewProviderKind,
-        /// Has the token make the key first, with `pkcs11`.
+        /// Generate the key on the token first, with `pkcs11`.
         #[arg(long)]
         create_key: bool,
         #[command(flatten)]
         passphrase: PassphraseArgs,
-        /// Shares that are dealt, with `shamir`.
+        /// Number of shares to generate, with `shamir`.
         #[arg(long, value_name = "N", default_value_t = 5)]
         shares: u8,
-        /// Shares that are needed, with `shamir`.
+        /// Number of shares required to unseal, with `shamir`.
         #[arg(long, value_name = "K", default_value_t = 3)]
         threshold: u8,
         #[command(flatten)]
@@ -119,9 +130,11 @@ pub(crate) enum ProviderCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes a provider away; never the last one.
+    /// Remove a provider.
+    ///
+    /// The last provider cannot be removed.
     Remove {
-        /// Id of the provider, as `list` shows it.
+        /// Provider ID, as shown by `list`.
         id: String,
         #[command(flatten)]
         attended: AttendedArgs,
@@ -130,23 +143,23 @@ pub(crate) enum ProviderCommand {
     },
 }
 
-/// The provider of a new cluster's root key.
+/// Root key provider for a new cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ProviderChoice {
-    /// A file that every node gets.
+    /// A key file that is copied to every node.
     Keyfile,
-    /// A passphrase, which an operator gives at each start.
+    /// A passphrase that an operator enters at each start.
     Passphrase,
-    /// Shares of a key, of which operators give enough at each start.
+    /// Key shares, a threshold of which operators enter at each start.
     Shamir,
-    /// A key in a hardware module that every node reaches.
+    /// A key in a hardware security module (HSM) that every node can reach.
     Pkcs11,
 }
 
-/// The cost of a new passphrase.
+/// Key derivation cost for a new passphrase.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct PassphraseArgs {
-    /// Memory in MiB that each try of a new passphrase costs, for the nodes too, 64 to 4096 [default: 1024].
+    /// Memory cost in MiB of each attempt at a new passphrase, including on the nodes, 64 to 4096 [default: 1024].
     #[arg(long, value_name = "MIB", value_parser = memory_mib)]
     pub(crate) passphrase_memory_mib: Option<u32>,
 }
@@ -157,31 +170,31 @@ fn memory_mib(text: &str) -> Result<u32, String> {
     text.parse().ok().filter(|memory_mib| bounds.contains(memory_mib)).ok_or_else(refusal)
 }
 
-/// A token that opens the root key.
+/// Options for a PKCS#11 token that unwraps the root key.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TokenArgs {
-    /// The PKCS#11 library of the token's maker.
+    /// Path to the vendor's PKCS#11 library.
     #[arg(long, value_name = "FILE", requires = "pkcs11_token", requires = "pkcs11_pin_file")]
     pkcs11_module: Option<PathBuf>,
-    /// The label of the token.
+    /// Token label.
     #[arg(long, value_name = "LABEL", requires = "pkcs11_module")]
     pkcs11_token: Option<String>,
-    /// The label of the key in the token.
+    /// Label of the key on the token.
     #[arg(long, value_name = "LABEL", default_value = "conclave")]
     pkcs11_key: String,
-    /// A file with the PIN of the token's user, private to you.
+    /// File containing the token's user PIN; must be readable only by you.
     #[arg(long, value_name = "FILE", requires = "pkcs11_module")]
     pkcs11_pin_file: Option<PathBuf>,
-    /// A variable in the environment of the library, which gets nothing else; may be given several times.
+    /// Environment variable for the library, which inherits no others (repeatable).
     #[arg(long = "pkcs11-env", value_name = "NAME=VALUE")]
     pkcs11_environment: Vec<String>,
 }
 
 impl TokenArgs {
-    /// The token; `None` where the options do not name one.
+    /// Returns the token that the options describe, if any.
     ///
     /// # Errors
-    /// [`Usage`].
+    /// Returns [`Usage`] if the options are invalid.
     pub(crate) fn token(&self) -> anyhow::Result<Option<Token>> {
         let (Some(module), Some(token), Some(pin_file)) =
             (&self.pkcs11_module, &self.pkcs11_token, &self.pkcs11_pin_file)
@@ -207,7 +220,7 @@ impl TokenArgs {
     }
 }
 
-/// A provider that can be added.
+/// Provider types that can be added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum NewProviderKind {
     Keyfile,

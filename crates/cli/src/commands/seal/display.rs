@@ -1,4 +1,4 @@
-//! The printed forms of seals, keyrings and shares.
+//! Output formatting for seal status, keyrings and unseal shares.
 
 use std::io::{self, Write};
 
@@ -9,7 +9,7 @@ use tonic::Status;
 
 use crate::output::Output;
 
-/// Prints new shares, which cannot be shown again, and says how to keep them.
+/// Prints new unseal shares, which cannot be shown again, with advice on distributing them.
 pub(crate) fn write_shares(out: &mut dyn Write, shares: &[&str]) -> io::Result<()> {
     let Some(first) = shares.first() else { return Ok(()) };
     let (threshold, count) =
@@ -46,7 +46,7 @@ fn kept_json(kept: &pb::KeptBackups) -> Value {
     json!({ "backups": kept.count, "opens_with": kept.opens_with })
 }
 
-/// Lists the kept backups that some provider of the new keyring does not open.
+/// Lists the retained backups that some provider in the new keyring cannot decrypt.
 fn write_kept(out: &mut dyn Write, changed: &pb::ChangeKeyringResponse) -> io::Result<()> {
     if changed.kept_backups == 0 {
         return Ok(());
@@ -190,7 +190,7 @@ mod tests {
         };
         assert_eq!(provider_text(&shares), "shamir shamir-1, 3 of 5 shares, added 2023-11-14 22:13 UTC");
         assert_eq!(provider_json(&shares)["added"], "2023-11-14T22:13:20Z");
-        // From a node of an older version.
+        // As reported by a node on an older release.
         let keyfile = pb::Provider { kind: pb::ProviderKind::Keyfile.into(), id: "k".to_owned(), ..Default::default() };
         assert_eq!(provider_text(&keyfile), "keyfile k");
         assert_eq!(provider_json(&keyfile), json!({ "kind": "keyfile", "id": "k" }));

@@ -1,6 +1,6 @@
-//! `conclave operator`, as far as it talks to a running cluster: the seal, and the keyring.
+//! The `conclave operator` commands that need a running cluster: sealing, unsealing and keyring changes.
 //!
-//! A sealed node has no cluster to forward to, so each node is asked by itself.
+//! A sealed node cannot forward requests, so each node is contacted directly.
 
 pub(crate) mod args;
 mod display;
@@ -25,7 +25,6 @@ use crate::prompt::{self, Shares};
 
 pub(crate) use self::display::write_shares;
 
-/// Runs a command.
 pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
         match command {
@@ -56,7 +55,7 @@ pub(crate) fn run(command: LiveCommand, output: Output) -> anyhow::Result<()> {
     }))
 }
 
-/// The node whose client port is at an address, if it tells; or why nothing answers there.
+/// Returns the ID of the node at a client address, if it reports one, or the reason why it is unreachable.
 pub(super) async fn node_at(address: &str, connection: &Connection) -> anyhow::Result<Result<Option<u64>, String>> {
     let told = Nodes::only_at(address, connection)?.ask_all().await;
     let told = told.into_iter().next().context("--client-addr is empty")?;
@@ -129,7 +128,7 @@ async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyh
             Err(error) => writeln!(out, "{}: {}", told.name(), error.message()),
         })
     })?;
-    // Released scripts name some nodes and count on an answer of those.
+    // Existing scripts list some of the nodes and expect a failure only if one of those does not respond.
     let silent = |told: &&Told| told.status.is_err() && !told.was_found && !told.is_departed;
     let silent = told.iter().filter(silent).count();
     anyhow::ensure!(silent == 0, "{silent} of the nodes did not answer");
@@ -138,8 +137,8 @@ async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyh
     Ok(())
 }
 
-/// Seals all nodes: those that serve by one of them, which tells the others, and each that is sealed already by itself,
-/// so that it does not unseal itself when a provider is at hand again.
+/// Seals all nodes. One serving node seals the serving members. Nodes that are already sealed are contacted directly,
+/// so that they do not auto-unseal when a provider becomes available again.
 async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()> {
     let mut told = nodes.look().await;
     told.retain(|told| !told.is_departed);
@@ -154,14 +153,13 @@ async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()
             }
             Ok(_) => continue,
             Err(status) if node.is_silent() => Sealing::unreachable(&node.address, status),
-            // The node is not sealed, and may seal the cluster all the same.
+            // The node is unsealed, and may still accept the request to seal the cluster.
             Err(_) => continue,
         });
     }
     if sealed.len() < told.len() || sealed.is_empty() {
         let answer = nodes.any(|mut node| async move { node.seal(pb::SealRequest {}).await }).await?;
-        // A serving node answers for all members. Of the nodes that were asked by themselves, the failed ones are left
-        // to that answer.
+        // A serving node reports on all members. Its results replace those of the direct requests that failed.
         sealed.retain(|one| one.id.is_some() && one.error.is_empty());
         let others = answer.nodes.into_iter().filter(|node| sealed.iter().all(|one| one.id != Some(node.id)));
         let others: Vec<Sealing> = others.map(Sealing::of_open).collect();
@@ -175,7 +173,7 @@ async fn seal(nodes: &mut Nodes, yes: bool, output: Output) -> anyhow::Result<()
     Ok(())
 }
 
-/// The warning that a person reads before the whole cluster is sealed.
+/// Returns the confirmation prompt for sealing the cluster.
 fn what_sealing_means(told: &[Told]) -> String {
     let statuses = || told.iter().filter_map(|told| told.status.as_ref().ok());
     let providers = statuses().map(|status| &status.providers).find(|providers| !providers.is_empty());
@@ -194,12 +192,12 @@ fn what_sealing_means(told: &[Told]) -> String {
 
 /// The result of sealing one node.
 struct Sealing {
-    /// Unknown where it does not answer.
+    /// `None` if the node did not respond.
     id: Option<u64>,
     address: Option<String>,
-    /// True if the node was sealed before.
+    /// Whether the node was already sealed.
     was_sealed: bool,
-    /// Empty where it is sealed by an operator from now on.
+    /// Empty if the node will now stay sealed until an operator unseals it.
     error: String,
 }
 
@@ -245,8 +243,8 @@ impl Sealing {
     }
 }
 
-/// New shares beside the old ones, which go only after enough of the new ones were typed in. If a step fails, one of
-/// the two sets is good, and the command names the providers.
+/// Adds new shares, and removes the old ones only after a threshold of the new ones has been re-entered. If any step
+/// fails, at least one set remains valid and the message identifies the providers.
 async fn rekey(
     nodes: &Nodes,
     (shares, threshold): (u8, u8),
@@ -267,7 +265,7 @@ async fn rekey(
     let add = pb::AddProvider { provider: Some(new_shares(shares, threshold)), ..pb::AddProvider::default() };
     let add = Change::AddProvider(add);
     let changed = nodes.change(add, credentials(nodes, attended, Wanted::OneSet).await?).await?;
-    // By their ids alone: nodes of two versions do not tell the same of them.
+    // Compare only IDs: nodes on different releases describe a provider differently.
     let is_known = |provider: &&pb::Provider| known.iter().any(|one| one.id == provider.id);
     let new = changed.providers.iter().find(|provider| !is_known(provider)).cloned();
     let new = new.context("the cluster does not say which provider is new")?;
@@ -307,16 +305,16 @@ fn credential(credential: Credential) -> pb::Credential {
     pb::Credential { credential: Some(credential) }
 }
 
-/// The number of sets of shares that a command can use.
+/// How many share sets to prompt for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wanted {
-    /// The set of any provider: one set opens the root key.
+    /// Any one provider's set, which is enough to unwrap the root key.
     OneSet,
-    /// The sets of all providers.
+    /// Every provider's set.
     EachSet,
 }
 
-/// Asks for what the command line says that there is.
+/// Prompts for the passphrases and shares that the options ask for.
 async fn credentials(nodes: &Nodes, attended: AttendedArgs, wanted: Wanted) -> anyhow::Result<Vec<pb::Credential>> {
     let mut credentials = Vec::new();
     for _ in 0..attended.with_passphrase {

@@ -1,4 +1,4 @@
-//! The nodes of a cluster, each asked by itself: those of the command line, and those that they name.
+//! Direct connections to individual nodes: those on the command line, and the members that they report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -17,35 +17,35 @@ use crate::commands::{warn_of_dates, warn_of_unheeded};
 use crate::connection::{Connection, Whole};
 use crate::input::{read_certificates, read_key_pair};
 
-/// Time for one answer: a passphrase takes seconds of a slow machine, and a change may wait for a new leader.
+/// Request timeout. Passphrase derivation takes seconds on a slow machine, and a keyring change may wait for an
+/// election.
 const ANSWER_TIME: Duration = Duration::from_secs(90);
-/// Time for a node to say how it is.
+/// Timeout for a status request.
 const STATUS_TIME: Duration = Duration::from_secs(10);
-/// The answer in the place of a node that was named, does not answer and is no member.
+/// Shown for a listed node that is unreachable and no longer a member.
 pub(super) const DEPARTED: &str = "it does not answer, and the cluster has no such member";
-/// Bytes of an answer.
+/// Maximum response size.
 const ANSWER_BYTES: usize = 1 << 20;
 
-/// One node.
 struct Node {
-    /// `host:port` of its client port.
+    /// Client address, as `host:port`.
     address: String,
-    /// The id, once it is known.
+    /// Node ID, once known.
     id: Option<u64>,
-    /// True if another node has named it, and not the command line.
+    /// Whether the node was discovered through another node rather than listed on the command line.
     was_found: bool,
     channel: Channel,
 }
 
-/// The status of a node's seal, as the node tells it.
+/// A node's response to a seal status request.
 #[derive(Clone, Debug)]
 pub(super) struct Told {
     pub(super) address: String,
-    /// The id, from itself or from another node.
+    /// Node ID, as reported by the node itself or by a peer.
     pub(super) id: Option<u64>,
-    /// True if another node has named it, and not the command line.
+    /// Whether the node was discovered through another node rather than listed on the command line.
     pub(super) was_found: bool,
-    /// True for a silent node that is no member, such as a removed one that the command line still names.
+    /// Whether the node is unreachable and not a member, such as a removed node that is still on the command line.
     pub(super) is_departed: bool,
     pub(super) status: Result<pb::SealStatusResponse, Status>,
 }
@@ -55,13 +55,14 @@ impl Told {
         self.status.as_ref().is_ok_and(|status| status.sealed)
     }
 
-    /// Returns whether the node has said nothing. A node that refuses to show its seal has said that it is not sealed.
+    /// Returns whether the node failed to respond. A node that denies the request has thereby shown that it is
+    /// unsealed.
     pub(super) fn is_silent(&self) -> bool {
         let silent = [Code::Unavailable, Code::DeadlineExceeded, Code::Unknown, Code::Cancelled];
         self.status.as_ref().is_err_and(|status| silent.contains(&status.code()))
     }
 
-    /// The node's name in messages.
+    /// Returns the node's name for use in messages.
     pub(super) fn name(&self) -> String {
         match self.id {
             Some(id) => format!("node {id} at {}", self.address),
@@ -70,10 +71,10 @@ impl Told {
     }
 }
 
-/// Makes a channel to an address, as the caller of the command.
+/// Opens a channel to an address with the caller's credentials.
 type Dial = Box<dyn Fn(&str) -> anyhow::Result<Channel>>;
 
-/// The nodes that are known.
+/// The nodes known so far.
 pub(super) struct Nodes {
     nodes: Vec<Node>,
     dial: Dial,
@@ -94,7 +95,7 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// The same cluster, asked at another address alone.
+    /// Connects to the same cluster through `address` only.
     pub(super) fn only_at(address: &str, connection: &Connection) -> anyhow::Result<Self> {
         Self::of(&Connection { endpoints: Some(address.to_owned()), ..connection.clone() })
     }
@@ -105,12 +106,12 @@ impl Nodes {
         Ok(())
     }
 
-    /// Asks the nodes that are known for their seals.
+    /// Requests the seal status of every known node.
     pub(super) async fn ask_all(&self) -> Vec<Told> {
         join_all(self.nodes.iter().map(Node::ask)).await
     }
 
-    /// Asks every node for its seal. Members that a node names are asked too, so one address is enough to find all.
+    /// Requests the seal status of every node, following member lists so that one address is enough to find them all.
     pub(super) async fn look(&mut self) -> Vec<Told> {
         let mut told = Vec::new();
         loop {
@@ -122,27 +123,27 @@ impl Nodes {
                 break;
             }
         }
-        // A node may answer at two addresses.
+        // A node may be reachable at two addresses.
         let mut seen = BTreeSet::new();
         told.retain(|node| node.id.is_none_or(|id| seen.insert(id)));
         find_departed(&mut told);
         told
     }
 
-    /// Adds the members that were named and are not known; whether there were any.
+    /// Adds reported members that are not yet known. Returns whether there were any.
     fn take_notice(&mut self, told: &[Told]) -> bool {
         let known = self.nodes.len();
         for member in told.iter().filter_map(|told| told.status.as_ref().ok()).flat_map(|status| &status.members) {
             let is_known = |node: &Node| node.id == Some(member.id) || node.address == member.address;
             if !self.nodes.iter().any(is_known) {
-                // An address that cannot be dialled leads nowhere, and the operators of its node will notice.
+                // Skip an address that cannot be dialed. That node's operators will notice the problem.
                 let _not_dialled = self.add(&member.address, Some(member.id));
             }
         }
         self.nodes.len() > known
     }
 
-    /// Gives one node a credential, or has it try its own providers.
+    /// Submits a credential to one node or, given `None`, makes it try its own providers.
     pub(super) async fn unseal(
         &self,
         address: &str,
@@ -152,7 +153,7 @@ impl Nodes {
         within(ANSWER_TIME, client.unseal(pb::UnsealRequest { credential })).await.map(Response::into_inner)
     }
 
-    /// Has a sealed node stay sealed until an operator unseals it.
+    /// Keeps an already sealed node sealed until an operator unseals it.
     pub(super) async fn seal(&self, address: &str) -> Result<pb::SealResponse, Status> {
         let mut client = self.client(address)?;
         within(ANSWER_TIME, client.seal(pb::SealRequest {})).await.map(Response::into_inner)
@@ -163,7 +164,7 @@ impl Nodes {
         node.map(Node::client).ok_or_else(|| Status::not_found(format!("{address} was never asked")))
     }
 
-    /// The members that are sealed by the word of one that is not, whichever answers first.
+    /// Returns the sealed members, according to the first unsealed node that responds.
     pub(super) async fn sealed_members(&self) -> BTreeSet<u64> {
         for node in &self.nodes {
             let mut client = ClusterClient::new(node.channel.clone());
@@ -176,7 +177,7 @@ impl Nodes {
         BTreeSet::new()
     }
 
-    /// The providers of the keyring, as a node knows them that is not sealed.
+    /// Returns the keyring's providers, according to an unsealed node.
     pub(super) async fn providers(&self) -> anyhow::Result<Vec<pb::Provider>> {
         let status = self.any(|mut node| async move { node.seal_status(pb::SealStatusRequest {}).await }).await?;
         Ok(status.providers)
@@ -191,7 +192,7 @@ impl Nodes {
         Ok(self.any(ask).await?.reports)
     }
 
-    /// A change is made once: another node is asked only where the one before had nothing to do with it.
+    /// Applies a keyring change at most once. Tries another node only if the previous one did not process the request.
     pub(super) async fn change(
         &self,
         change: Change,
@@ -205,12 +206,12 @@ impl Nodes {
         .await
     }
 
-    /// The answer of the first node that is there and not sealed.
+    /// Returns the response of the first node that is reachable and unsealed.
     pub(super) async fn any<T, F>(&self, ask: impl Fn(SealClient<Channel>) -> F) -> anyhow::Result<T>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        // The word of a node tells more than the silence of another one.
+        // Prefer an error returned by a node to another node's connection failure.
         let (mut last, mut is_word) = ("no node was named".to_owned(), false);
         for node in &self.nodes {
             match within(ANSWER_TIME, ask(node.client())).await {
@@ -243,8 +244,8 @@ impl Node {
     }
 }
 
-/// Finds the silent nodes that are no members, by the word of those that are open. As long as a member is silent too,
-/// such an address may be another one of that member.
+/// Marks unreachable nodes that the unsealed nodes do not list as members. Does nothing while a member is unreachable
+/// too, because the address may be an alias for that member.
 fn find_departed(told: &mut [Told]) {
     let open = told.iter().filter_map(|told| told.status.as_ref().ok()).filter(|status| !status.sealed);
     let members: BTreeMap<u64, String> =
@@ -258,7 +259,7 @@ fn find_departed(told: &mut [Told]) {
     }
 }
 
-/// The innermost reason, such as "Connection refused": the outer ones say only that there is no answer.
+/// Returns the innermost cause, such as "Connection refused". The outer errors only report a transport failure.
 fn root_cause(status: &Status) -> String {
     let causes = std::iter::successors(status.source(), |&error| error.source());
     causes.last().map_or_else(|| status.message().to_owned(), ToString::to_string)
@@ -298,11 +299,11 @@ mod tests {
             told.into_iter().filter(|told| told.is_departed).map(|told| told.address).collect::<Vec<_>>()
         };
         assert_eq!(departed(vec![open(1, &[1, 2]), silent("n3:7400"), open(2, &[1, 2])]), ["n3:7400"]);
-        // Node 2 is away, and may be the one at that address.
+        // Node 2 is unreachable and may be the node at that address.
         assert!(departed(vec![open(1, &[1, 2]), silent("10.0.0.2:7400")]).is_empty());
         assert!(departed(vec![open(1, &[1, 2]), silent("n2:7400")]).is_empty());
         assert!(departed(vec![silent("n3:7400")]).is_empty());
-        // A sealed node knows the members of the past.
+        // A sealed node's member list may be stale.
         let mut sealed = open(1, &[1]);
         sealed.status.as_mut().unwrap().sealed = true;
         assert!(departed(vec![sealed, silent("n3:7400")]).is_empty());

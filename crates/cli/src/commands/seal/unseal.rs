@@ -1,6 +1,7 @@
-//! `conclave operator unseal`: what was typed once is given to every sealed node.
+//! `conclave operator unseal`: submits credentials, entered once, to every sealed node.
 //!
-//! A sealed node may not know its cluster. The first one that is open names the others, which then get the same.
+//! A sealed node may not know its cluster's members. The first node to unseal reports the others, which then receive
+//! the same credentials.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -16,17 +17,17 @@ use super::{credential, display};
 use crate::output::{Output, stdio};
 use crate::prompt::{self, Shares};
 
-/// Time for a node that was unsealed to answer as an open one, which is when it names the others.
+/// How long to wait for a newly unsealed node to start serving, which is when it reports the other members.
 const OPENING_TIME: Duration = Duration::from_secs(20);
-/// Time for an open node that says that it is in no cluster: it may have looked into its log a moment too early.
+/// How long to wait for an unsealed node that reports no cluster, since it may have checked its log too early.
 const JOINING_TIME: Duration = Duration::from_secs(1);
-/// Pause between two looks at it.
+/// Interval between status polls.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
-/// Unseals all nodes of the cluster.
+/// Unseals every node in the cluster.
 ///
 /// # Errors
-/// With the names of the nodes that are still sealed.
+/// Fails with the names of the nodes that are still sealed.
 pub(super) async fn unseal(nodes: &mut Nodes, attended: AttendedArgs, output: Output) -> anyhow::Result<()> {
     let mut unsealing = Unsealing {
         nodes,
@@ -50,18 +51,18 @@ pub(super) async fn unseal(nodes: &mut Nodes, attended: AttendedArgs, output: Ou
 struct Unsealing<'a> {
     nodes: &'a mut Nodes,
     output: Output,
-    /// Passphrases and shares in the order in which they were typed; `None` has a node try its own providers.
+    /// Passphrases and shares in the order entered. `None` makes a node try its own providers.
     given: Vec<Option<pb::Credential>>,
-    /// The number of them that each node has been given, by its address.
+    /// Number of credentials submitted to each node, by address.
     taken: BTreeMap<String, usize>,
-    /// The addresses of the nodes that this command has opened.
+    /// Addresses of the nodes that this command has unsealed.
     opened: BTreeSet<String>,
-    /// The last answer of each node that was given something.
+    /// Responses to the unseal requests, in order, with each node's address.
     answers: Vec<(String, Result<pb::SealStatusResponse, String>)>,
 }
 
 impl Unsealing<'_> {
-    /// Asks for shares until no node is sealed that can be reached.
+    /// Prompts for shares until every reachable node is unsealed.
     async fn with_shares(&mut self) -> anyhow::Result<Vec<Told>> {
         let mut told = self.nodes.look().await;
         let providers = told.iter().filter_map(|told| told.status.as_ref().ok()).flat_map(|status| &status.providers);
@@ -77,7 +78,7 @@ impl Unsealing<'_> {
         Ok(told)
     }
 
-    /// Gives every sealed node the new credential. A node that becomes known by it gets the earlier ones too.
+    /// Submits a new credential to every sealed node. Newly discovered nodes receive the earlier credentials too.
     async fn give(&mut self, credential: Option<pb::Credential>) -> anyhow::Result<Vec<Told>> {
         self.given.push(credential);
         let mut told = self.nodes.look().await;
@@ -107,7 +108,7 @@ impl Unsealing<'_> {
         Some(next)
     }
 
-    /// Returns whether the node is open now.
+    /// Submits a credential to one node. Returns whether the node is now unsealed.
     async fn give_one(&mut self, address: &str, credential: Option<pb::Credential>) -> anyhow::Result<bool> {
         let answer = self.nodes.unseal(address, credential).await.map_err(|error| error.message().to_owned());
         if self.output != Output::Json {
@@ -126,8 +127,8 @@ impl Unsealing<'_> {
         Ok(is_open)
     }
 
-    /// A node that was opened stops as a sealed one and begins to serve, so for a moment it says nothing, or does not
-    /// know yet that it has a cluster.
+    /// Waits for an unsealed node to report its cluster. While switching from sealed mode to serving, a node is briefly
+    /// unreachable or does not yet know its cluster.
     async fn until_one_is_open(&mut self) -> Vec<Told> {
         let begun = Instant::now();
         loop {
@@ -147,7 +148,7 @@ impl Unsealing<'_> {
         told.is_sealed() && !self.opened.contains(&told.address)
     }
 
-    /// Prints the status for programs, and names the nodes that are still sealed.
+    /// Prints the JSON report, if requested, and fails if any node is still sealed.
     async fn end(self, told: &[Told]) -> anyhow::Result<()> {
         if self.output == Output::Json {
             let mut last: Vec<&(String, Result<pb::SealStatusResponse, String>)> = Vec::new();
@@ -163,7 +164,7 @@ impl Unsealing<'_> {
             self.output.print(&json!({ "nodes": nodes }), |_| Ok(()))?;
         }
         let is_silent = |told: &&Told| told.is_silent() && !self.opened.contains(&told.address);
-        // A node that the command line does not name may be away, as long as the others do not say that it is sealed.
+        // A node that is not on the command line may be unreachable, unless its peers report it as sealed.
         let sealed_by_others = match told.iter().filter(is_silent).any(|told| told.was_found) {
             true => self.nodes.sealed_members().await,
             false => BTreeSet::new(),

@@ -1,4 +1,4 @@
-//! `conclave secret access` and `conclave secret unused`: the users of secrets, and secrets without any.
+//! `conclave secret access` and `conclave secret unused`: reports on who reads secrets.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -12,20 +12,20 @@ use crate::commands::audit::{covers, each, members};
 use crate::output::format::{date, date_of_second};
 use crate::output::{Output, Table, stdio};
 
-/// Shown for a read whose record does not name the version.
+/// Shown when an audit record does not identify the version that was read.
 const UNKNOWN_VERSION: &str = "-";
 
-/// The reads of one caller.
+/// Summary of one caller's reads.
 struct Reader {
     name: String,
-    /// Version that the last read gave.
+    /// Version returned by the most recent read.
     version_id: String,
     last_read: String,
     reads: u64,
 }
 
-/// Shows the callers that have read a secret, with the version that each has. A caller without the current version is
-/// told apart, because a change of the old password would shut it out.
+/// Lists the callers that have read a secret, and the version each one has. Callers without the current version are
+/// flagged, because invalidating the old password would lock them out.
 pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, output: Output) -> anyhow::Result<()> {
     let described = client.describe_secret(secret_id).await?;
     let events = |event: &str, resource: &str| EventArgs {
@@ -91,13 +91,13 @@ pub(crate) async fn access(client: &Client, secret_id: &str, since: Duration, ou
     )
 }
 
-/// Returns the ARN with another region.
+/// Returns `arn` with its region replaced.
 fn in_region(arn: &str, region: &str) -> String {
     let parts = arn.splitn(5, ':').enumerate().map(|(index, part)| if index == 3 { region } else { part });
     parts.collect::<Vec<_>>().join(":")
 }
 
-/// Counts an event if its caller has received the value, or may have. The events of one search come newest first.
+/// Counts an event if the caller received the value, or may have. Each search yields events newest first.
 fn count(readers: &mut BTreeMap<String, Reader>, event: &Event) {
     let members = members(event);
     if members["errorCode"].as_str().is_some_and(|code| code != "OutcomeUnknown") {
@@ -116,7 +116,7 @@ fn count(readers: &mut BTreeMap<String, Reader>, event: &Event) {
     reader.reads += details["count"].as_u64().unwrap_or(1);
 }
 
-/// Lists the secrets that nobody has read for so many days. A secret that is younger counts as used.
+/// Lists secrets that have not been read for `days` days. Secrets created more recently count as used.
 pub(crate) async fn unused(client: &Client, days: u32, output: Output) -> anyhow::Result<()> {
     let age = Duration::from_secs(u64::from(days) * 86_400);
     let limit = SystemTime::now().checked_sub(age).unwrap_or(SystemTime::UNIX_EPOCH);

@@ -1,4 +1,4 @@
-//! The arguments of `conclave secret`.
+//! Arguments of `conclave secret`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,26 +15,26 @@ use crate::parser::values;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SecretCommand {
-    /// Makes a secret.
+    /// Create a secret.
     Create {
-        /// The name.
+        /// Secret name.
         name: String,
-        /// Description.
+        /// Secret description.
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
-        /// The key that encrypts it: id, ARN or alias [default: the account's own].
+        /// KMS key that encrypts the secret (ID, ARN or alias) [default: the account's default key].
         #[arg(long, value_name = "ID")]
         kms_key_id: Option<String>,
-        /// A tag; may be given several times.
+        /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        /// Another region that the secret is to be in; may be given several times.
+        /// Region to replicate the secret to (repeatable).
         #[arg(long = "replica-region", value_name = "REGION")]
         replica_regions: Vec<String>,
-        /// Makes the secret without a value.
+        /// Create the secret without a value.
         #[arg(long, conflicts_with_all = ["from_file", "binary", "trim"])]
         no_value: bool,
-        /// Names the request, so that a retry is harmless; 32 to 64 characters [default: drawn].
+        /// Idempotency token that makes retries safe, 32 to 64 characters [default: random].
         #[arg(long, value_name = "TOKEN")]
         client_request_token: Option<String>,
         #[command(flatten)]
@@ -42,17 +42,17 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Prints a secret's value.
+    /// Print a secret's value.
     Get {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// A version [default: the one with the label AWSCURRENT].
+        /// Version ID [default: the version labeled AWSCURRENT].
         #[arg(long, value_name = "ID")]
         version_id: Option<String>,
-        /// The version with this label.
+        /// Select the version with this staging label.
         #[arg(long, value_name = "LABEL")]
         version_stage: Option<String>,
-        /// Prints one member of a value that is a JSON object.
+        /// Print one field of a JSON value.
         #[arg(long, value_name = "KEY")]
         field: Option<String>,
         #[command(flatten)]
@@ -60,14 +60,14 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Gives a secret a new value.
+    /// Store a new value for a secret.
     Put {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// A label for the new version; may be given several times [default: AWSCURRENT].
+        /// Staging label for the new version (repeatable) [default: AWSCURRENT].
         #[arg(long = "version-stage", value_name = "LABEL")]
         version_stages: Vec<String>,
-        /// Names the request, so that a retry is harmless; 32 to 64 characters [default: drawn].
+        /// Idempotency token that makes retries safe, 32 to 64 characters [default: random].
         #[arg(long, value_name = "TOKEN")]
         client_request_token: Option<String>,
         #[command(flatten)]
@@ -75,30 +75,30 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows a secret's metadata.
+    /// Show a secret's metadata.
     Describe {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         freshness: FreshnessArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists secrets.
+    /// List secrets.
     List {
-        /// Only names that begin like this.
+        /// Filter by name prefix.
         #[arg(long, value_name = "PREFIX")]
         name: Option<String>,
-        /// Only secrets with this tag; may be given several times.
+        /// Filter by tag (repeatable).
         #[arg(long = "tag", value_name = "KEY[=VALUE]")]
         tags: Vec<String>,
-        /// Only secrets whose name, description or tags have words that begin like these.
+        /// Filter by word prefixes in the name, description or tags.
         #[arg(long, value_name = "WORDS")]
         search: Option<String>,
-        /// Shows when each secret was changed, and its description.
+        /// Also show each secret's modification time and description.
         #[arg(long, short)]
         long: bool,
-        /// Secrets in their deletion window too.
+        /// Include secrets that are scheduled for deletion.
         #[arg(long)]
         include_planned_deletion: bool,
         #[command(flatten)]
@@ -106,42 +106,44 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes a secret, after a window in which it can be restored.
+    /// Schedule a secret for deletion.
+    ///
+    /// It can be restored until the recovery window ends.
     Delete {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// Days of the window, 7 to 30 [default: 30].
+        /// Recovery window in days, 7 to 30 [default: 30].
         #[arg(long, value_name = "DAYS", conflicts_with = "force")]
         recovery_window_in_days: Option<i64>,
-        /// At once and for ever. At a terminal the command wants a confirmation.
+        /// Delete immediately and permanently. Asks for confirmation on a terminal.
         #[arg(long = "force-delete-without-recovery", visible_alias = "force")]
         force: bool,
-        /// Asks nothing.
+        /// Skip the confirmation prompt.
         #[arg(long, requires = "force")]
         yes: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Changes a secret's description or key, gives it a new value, or all at once.
+    /// Change a secret's description, KMS key or value.
     Update {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// Description; empty to remove it.
+        /// New description; empty to remove it.
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
-        /// The key that encrypts it; empty for the default key.
+        /// KMS key that encrypts the secret; empty for the default key.
         #[arg(long, value_name = "ID")]
         kms_key_id: Option<String>,
-        /// Reads a new value from a file, `-` for stdin, byte for byte [default: the value stays].
+        /// Read a new value verbatim from a file, or `-` for stdin [default: keep the current value].
         #[arg(long, value_name = "FILE")]
         from_file: Option<PathBuf>,
-        /// The new value is bytes, not text.
+        /// Store the new value as binary.
         #[arg(long, requires = "from_file")]
         binary: bool,
-        /// Leaves out the line end behind the new value.
+        /// Remove trailing line breaks from the new value.
         #[arg(long, requires = "from_file", conflicts_with = "binary")]
         trim: bool,
-        /// Names the request, so that a retry is harmless; 32 to 64 characters [default: drawn].
+        /// Idempotency token that makes retries safe, 32 to 64 characters [default: random].
         #[arg(long, value_name = "TOKEN")]
         client_request_token: Option<String>,
         #[command(flatten)]
@@ -149,33 +151,33 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Tells of secrets as they change, until you stop it.
+    /// Stream changes to secrets until interrupted.
     ///
-    /// A line has the log index, `changed` or `gone`, the name, and the version with the label AWSCURRENT.
+    /// Each line shows the log index, `changed` or `gone`, the name, and the version labeled AWSCURRENT.
     Watch {
-        /// Names or ARNs; there may be no secret of that name yet.
+        /// Secret names or ARNs; the secrets need not exist yet.
         #[arg(value_name = "SECRET_ID")]
         secret_ids: Vec<String>,
-        /// All secrets whose names begin so; may be given several times.
+        /// Watch all secrets whose names start with this prefix (repeatable).
         #[arg(long = "prefix", value_name = "TEXT")]
         prefixes: Vec<String>,
-        /// Tells only of changes after this log index.
+        /// Report only changes after this log index.
         #[arg(long, value_name = "INDEX")]
         after: Option<u64>,
-        /// Adds the current values; needs `--output json`.
+        /// Include current values; requires `--output json`.
         #[arg(long)]
         values: bool,
-        /// Tells of changes of descriptions, tags, keys, policies and rotations too.
+        /// Also report changes to descriptions, tags, keys, policies and rotation.
         #[arg(long)]
         metadata: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the versions of a secret.
+    /// List a secret's versions.
     Versions {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// Versions without a label too.
+        /// Include versions that have no staging label.
         #[arg(long)]
         include_deprecated: bool,
         #[command(flatten)]
@@ -183,178 +185,184 @@ pub(crate) enum SecretCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the versions of a secret by their numbers, with their authors.
+    /// Show a secret's numbered versions and their authors.
     History {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows the keys or lines in which two versions, or two secrets, differ.
+    /// Compare two versions or two secrets, by JSON key or by line.
     Diff {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// Two numbers of versions, or another secret [default: the previous version and the current one].
+        /// Two version numbers, or another secret [default: the previous and current versions].
         #[arg(value_name = "FROM TO | OTHER", num_args = 0..=2)]
         others: Vec<String>,
-        /// Shows the values too.
+        /// Show the values too.
         #[arg(long)]
         reveal: bool,
-        /// Ends with status 3 if there is a difference.
+        /// Exit 3 if there are differences.
         #[arg(long)]
         exit_code: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Makes an earlier version the current one.
+    /// Make an earlier version current.
     Rollback {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// The number of the version, as `secret history` shows it.
+        /// Version number, as shown by `secret history`.
         #[arg(long, value_name = "N")]
         to: u64,
-        /// Does it for a secret that is rotated too; its database keeps the password that it has.
+        /// Move the label even if rotation is enabled. The database password is not changed.
         #[arg(long)]
         label_only: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Moves a staging label from one version to another.
+    /// Move a staging label from one version to another.
     #[command(group = ArgGroup::new("versions").multiple(true).required(true))]
     Stage {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// The label.
+        /// Staging label.
         #[arg(value_name = "LABEL")]
         version_stage: String,
-        /// The version that gets it; without one the label is taken away.
+        /// Version to attach the label to; if omitted, the label is removed.
         #[arg(long, value_name = "ID", group = "versions")]
         move_to_version_id: Option<String>,
-        /// The version that has it; needed unless none has it.
+        /// Version that currently has the label; required if the label is in use.
         #[arg(long, value_name = "ID", group = "versions")]
         remove_from_version_id: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows who has read a secret, and who still has an old version of it.
+    /// Show who has read a secret and who still has an old version.
     Access {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// Greatest age of the reads: 12h or 30d.
+        /// Maximum age of the reads, such as 12h or 30d.
         #[arg(long, value_name = "AGE", value_parser = values::age, default_value = "90d")]
         since: Duration,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the secrets that nobody has read for so long.
+    /// List secrets that have not been read recently.
     Unused {
-        /// Days without a read.
+        /// Minimum number of days without a read.
         #[arg(long, value_name = "N", default_value_t = 90)]
         days: u32,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes a secret out of its deletion window.
+    /// Cancel a secret's scheduled deletion.
     Restore {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Gives a secret the value that it had at a time, from the scheduled backups.
+    /// Recover a secret's earlier value from the scheduled backups.
     ///
-    /// A secret that is gone is made anew.
+    /// A secret that no longer exists is recreated.
     Recover {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// The time, such as 2026-12-24T02:00Z; the last backup before it is taken.
+        /// Point in time, such as 2026-12-24T02:00Z; the last backup before it is used.
         #[arg(long, value_name = "TIME", value_parser = values::moment)]
         at: Timestamp,
-        /// Leaves the secret as it is, and makes another one of this name with the value.
+        /// Recover into a new secret with this name, leaving the original unchanged.
         #[arg(long = "as", value_name = "NEW")]
         new_name: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Sets tags of a secret.
+    /// Add or update a secret's tags.
     Tag {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// The tags; a key that the secret has gets the new value.
+        /// Tags to set; existing values are overwritten.
         #[arg(required = true, value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Removes tags of a secret.
+    /// Remove tags from a secret.
     Untag {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// The keys of the tags; those that the secret does not have do not count.
+        /// Tag keys to remove; unknown keys are ignored.
         #[arg(required = true, value_name = "KEY")]
         tag_keys: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Configures how a secret is rotated, and begins a rotation.
+    /// Configure and start rotation for a secret.
     Rotate {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         rotation: RotationArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows how far the last rotation of a secret has come and why it is stuck, and helps it on.
+    /// Inspect, retry, cancel or roll back a secret's latest rotation.
+    ///
+    /// Without options, shows its progress and, if it is stuck, the reason.
     Rotation {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         progress: ProgressArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Ends the rotations of a secret. What one that is under way has left stays.
+    /// Disable rotation for a secret.
+    ///
+    /// Changes already made by a rotation in progress are not undone.
     CancelRotate {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Replicates a secret to other regions of the cluster.
+    /// Replicate a secret to other regions of the cluster.
     Replicate {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// The regions.
+        /// Destination regions.
         #[arg(required = true, value_name = "REGION")]
         regions: Vec<String>,
-        /// Deletes a secret of that name that is in such a region, at once.
+        /// Immediately delete any secret with the same name in a destination region.
         #[arg(long)]
         force_overwrite: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes replicas of a secret, at once.
+    /// Delete replicas of a secret immediately.
     RemoveRegions {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// The regions.
+        /// Regions whose replicas to delete.
         #[arg(required = true, value_name = "REGION")]
         regions: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Makes a replica a secret like every other; --region is the replica's.
+    /// Promote a replica to a standalone secret.
+    ///
+    /// Set --region to the replica's region.
     StopReplication {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Policies of secrets, which allow other principals to use one.
+    /// Manage resource policies, which grant other principals access to a secret.
     #[command(subcommand)]
     Policy(PolicyCommand),
-    /// Lets the cluster make a password, which it does not keep.
+    /// Generate a random password without storing it.
     RandomPassword {
         #[command(flatten)]
         password: PasswordArgs,
@@ -364,7 +372,7 @@ pub(crate) enum SecretCommand {
 }
 
 impl SecretCommand {
-    /// The secret that the command is about, if it is one that exists already.
+    /// Returns the secret that the command targets, if the command expects it to exist.
     pub(crate) const fn secret(&self) -> Option<(&String, &Connection)> {
         match self {
             Self::Get { secret_id, connection, .. }
@@ -387,7 +395,7 @@ impl SecretCommand {
             | Self::Replicate { secret_id, connection, .. }
             | Self::RemoveRegions { secret_id, connection, .. }
             | Self::StopReplication { secret_id, connection } => Some((secret_id, connection)),
-            // It may be one that is gone.
+            // `recover` may target a secret that no longer exists.
             Self::Recover { .. }
             | Self::Create { .. }
             | Self::List { .. }
@@ -399,33 +407,33 @@ impl SecretCommand {
     }
 }
 
-/// The consistency of the answer.
+/// Read consistency options.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct FreshnessArgs {
-    /// Consistency of the answer; the nodes must be configured for a weaker one.
+    /// Read consistency; weaker modes must be enabled in the node configuration.
     #[arg(long, value_enum, value_name = "CONSISTENCY", default_value_t)]
     consistency: ConsistencyArg,
-    /// Greatest age of a stale answer, in seconds: 5s [default: the nodes' own limit].
+    /// Maximum staleness of a stale read in seconds, such as 5s [default: the nodes' configured limit].
     #[arg(long, value_name = "AGE", value_parser = seconds)]
     max_age: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum ConsistencyArg {
-    /// Every write that was acknowledged before is seen.
+    /// See every previously acknowledged write.
     #[default]
     Linearizable,
-    /// The leader is believed without its quorum's word; wrong clocks and pauses may hide writes.
+    /// Trust the leader's lease without a quorum check; clock errors and pauses may hide writes.
     Lease,
-    /// The answer may be old.
+    /// Allow out-of-date results.
     Stale,
 }
 
 impl FreshnessArgs {
-    /// The consistency that the cluster is asked for.
+    /// Returns the consistency to request.
     ///
     /// # Errors
-    /// [`Usage`] for an age of something that has none.
+    /// Returns [`Usage`] if `--max-age` is given without `--consistency stale`.
     pub(crate) fn consistency(self) -> Result<Consistency, Usage> {
         match (self.consistency, self.max_age) {
             (ConsistencyArg::Stale, max_age) => Ok(Consistency::Stale { max_age }),
@@ -441,42 +449,42 @@ fn seconds(text: &str) -> Result<Duration, String> {
     seconds.map(|seconds| Duration::from_secs(seconds.into())).map_err(|_| "whole seconds, such as 5s".to_owned())
 }
 
-/// The form of a new password.
+/// Password generation options.
 #[derive(Debug, Args)]
 pub(crate) struct PasswordArgs {
-    /// Characters, 1 to 4096 [default: 32].
+    /// Length in characters, 1 to 4096 [default: 32].
     #[arg(long, value_name = "N")]
     pub(crate) password_length: Option<i64>,
-    /// Characters that it must not have.
+    /// Characters to exclude.
     #[arg(long, value_name = "CHARACTERS", allow_hyphen_values = true)]
     pub(crate) exclude_characters: Option<String>,
-    /// No digits.
+    /// Exclude digits.
     #[arg(long)]
     pub(crate) exclude_numbers: bool,
-    /// No punctuation.
+    /// Exclude punctuation.
     #[arg(long)]
     pub(crate) exclude_punctuation: bool,
-    /// No capitals.
+    /// Exclude uppercase letters.
     #[arg(long)]
     pub(crate) exclude_uppercase: bool,
-    /// No small letters.
+    /// Exclude lowercase letters.
     #[arg(long)]
     pub(crate) exclude_lowercase: bool,
-    /// Spaces too.
+    /// Allow spaces.
     #[arg(long)]
     pub(crate) include_space: bool,
-    /// Does not demand a character of each allowed type.
+    /// Do not require a character of each allowed type.
     #[arg(long)]
     pub(crate) no_require_each_included_type: bool,
 }
 
-/// The source of a value: stdin, a file, or a prompt without echo.
+/// Options for reading a value from stdin, a file or a hidden prompt.
 #[derive(Debug, Args)]
 pub(crate) struct ValueArgs {
-    /// Reads the value from a file, `-` for stdin, byte for byte [default: stdin, or a prompt on a terminal].
+    /// Read the value verbatim from a file, or `-` for stdin [default: stdin, or a prompt on a terminal].
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,
-    /// The value is bytes, not text.
+    /// Store the value as binary.
     #[arg(long)]
     pub(crate) binary: bool,
     /// Remove trailing line breaks and blank lines, which `echo` and editors add.
@@ -486,19 +494,19 @@ pub(crate) struct ValueArgs {
     pub(crate) refused: Refused,
 }
 
-/// Values among the arguments, which are never accepted: they only exist to say why.
+/// Hidden arguments that catch a secret value on the command line, so that it can be rejected with an explanation.
 #[derive(Debug, Default, Args)]
 pub(crate) struct Refused {
-    /// A value behind the other arguments.
+    /// Value passed as a trailing positional argument.
     #[arg(hide = true, value_name = "VALUE")]
     refused_value: Option<String>,
-    /// A value behind an option that other tools have.
+    /// Value passed with an option that other tools accept.
     #[arg(long = "value", alias = "secret-string", alias = "secret-binary", hide = true, value_name = "VALUE")]
     refused_option: Option<String>,
 }
 
 impl Refused {
-    /// Returns whether a value was given as an argument, which is refused.
+    /// Returns whether a value was passed as an argument.
     pub(crate) const fn is_there(&self) -> bool {
         self.refused_value.is_some() || self.refused_option.is_some()
     }

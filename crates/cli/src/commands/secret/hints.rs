@@ -1,6 +1,6 @@
-//! Advice for failures of requests on a secret: names that are near, and the command that helps.
+//! Hints for failed secret requests: similar names and suggested commands.
 //!
-//! Advice costs another request, and tells no more than the caller may see.
+//! A hint costs an extra request and reveals nothing that the caller is not authorized to see.
 
 use client::{Client, ErrorCode, ListSecrets, SecretDescription};
 use types::edit_distance;
@@ -10,12 +10,12 @@ use crate::connection::Connection;
 use crate::error::with_hint;
 use crate::output::format::day;
 
-/// Names that are compared with the one that was typed.
+/// Maximum number of names to compare with the one given.
 const COMPARED: i32 = 100;
-/// Names that are offered.
+/// Maximum number of names to suggest.
 const OFFERED: usize = 3;
 
-/// The same error, with advice if there is any.
+/// Attaches a hint to `error` if one applies.
 pub(crate) async fn on_secret(error: anyhow::Error, secret_id: &str, connection: &Connection) -> anyhow::Error {
     let Some(failure) = error.downcast_ref::<client::Error>() else { return error };
     let text = failure.to_string();
@@ -52,7 +52,7 @@ async fn not_found(secret_id: &str, connection: &Connection) -> String {
     }
 }
 
-/// Names like the one that was typed, the nearest first.
+/// Returns secret names similar to `typed`, closest first.
 async fn near(typed: &str, client: &Client) -> Vec<String> {
     for prefix in prefixes(typed) {
         let request = ListSecrets::default().sort_by("name").max_results(COMPARED).filter("name", [prefix]);
@@ -66,7 +66,7 @@ async fn near(typed: &str, client: &Client) -> Vec<String> {
     Vec::new()
 }
 
-/// Beginnings of a name that are probably right: its first half, then its folder or its first letter.
+/// Returns prefixes that are likely to be spelled correctly: the first half of the name, then its path or first letter.
 fn prefixes(typed: &str) -> impl Iterator<Item = &str> {
     let half = typed.char_indices().nth(typed.chars().count() / 2).map_or(0, |(place, _)| place);
     let folder = typed.rfind('/').map_or(1, |place| place + 1);

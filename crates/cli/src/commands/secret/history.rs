@@ -1,4 +1,4 @@
-//! `conclave secret history`, `diff` and `rollback`: versions by their numbers.
+//! `conclave secret history`, `diff` and `rollback`, which refer to versions by number.
 
 use std::time::SystemTime;
 
@@ -56,7 +56,7 @@ pub(crate) async fn list(client: &Client, secret_id: String, output: Output) -> 
     output.print(&json!({ "Versions": json.collect::<Vec<_>>() }), |out| table.write_rows(out))
 }
 
-/// The changes between two versions of a secret, or between the current values of two secrets.
+/// Compares two versions of a secret, or the current values of two secrets.
 pub(crate) async fn changes(client: &Client, secret_id: &str, others: &[String]) -> anyhow::Result<Vec<Change>> {
     let own = || GetSecretValue::new(secret_id);
     let (from, to) = match others {
@@ -75,7 +75,7 @@ pub(crate) async fn changes(client: &Client, secret_id: &str, others: &[String])
     Ok(diff::between(&text(client, from).await?, &text(client, to).await?))
 }
 
-/// A value as a text; a binary one in hexadecimal digits.
+/// Fetches a value as text, hex-encoding binary values.
 async fn text(client: &Client, request: GetSecretValue) -> anyhow::Result<Part> {
     let value = client.get_secret_value(request).await?.value;
     Ok(value.expose_str().map_or_else(|| hex::encode(value.expose_bytes()), str::to_owned).into())
@@ -97,7 +97,7 @@ pub(crate) fn print_changes(changes: &[Change], reveal: bool, exit_code: bool, o
     if exit_code && !changes.is_empty() { Err(Different.into()) } else { Ok(()) }
 }
 
-/// Moves AWSCURRENT to a version, unless somebody has moved it since the versions were read.
+/// Moves AWSCURRENT to a version. Fails if the label was moved concurrently.
 pub(crate) async fn roll_back(
     client: &Client,
     secret_id: &str,

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::{replication, rotation};
 use crate::output::format::date;
 
-/// A secret with its value, as GetSecretValue answers it.
+/// Formats a secret and its value as a GetSecretValue response.
 pub(super) fn secret_json(secret: &Secret) -> Value {
     let (member, text) = match secret.value.expose_str() {
         Some(text) => ("SecretString", text.to_owned()),
@@ -24,7 +24,7 @@ pub(super) fn secret_json(secret: &Secret) -> Value {
     })
 }
 
-/// A description with the members that are there.
+/// Converts a secret's metadata to JSON, omitting unset fields.
 pub(super) fn description_json(secret: &SecretDescription) -> Value {
     let mut json = Map::new();
     let mut member = |name: &str, value: Option<Value>| {

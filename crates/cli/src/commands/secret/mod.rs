@@ -1,4 +1,4 @@
-//! `conclave secret`.
+//! `conclave secret`: reading, writing and managing secrets.
 
 mod access;
 pub(crate) mod args;
@@ -37,7 +37,7 @@ use crate::prompt;
 
 const NOTHING_TO_CHANGE: &str = "what is to change? Give --description, --kms-key-id or --from-file";
 
-/// Runs a command on secrets. JSON answers have the member names of the AWS API; dates are RFC 3339.
+/// Runs a secret command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
 pub(crate) fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
     let secret = command.secret().map(|(secret_id, connection)| (secret_id.clone(), connection.clone()));
     block_on(async move {
@@ -292,10 +292,10 @@ async fn get(client: &Client, request: GetSecretValue, field: Option<&str>, outp
     }
 }
 
-/// A member of a value that is a JSON object, as it is written there.
+/// Returns the raw JSON of one field of a secret value.
 fn member<'a>(secret: &'a Secret, field: &str) -> anyhow::Result<&'a RawValue> {
     let text = secret.value.expose_str().unwrap_or_default();
-    // An error of the parser could quote the value.
+    // Discard the parser's error, which could quote the secret.
     let Ok(mut members) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) else {
         anyhow::bail!("the value of {} is no JSON object, so it has no field {field}", secret.name);
     };
@@ -321,7 +321,7 @@ async fn put(client: &Client, request: PutSecretValue, output: Output) -> anyhow
     output.print_done(&json, &format!("{}: saved as version {id}, {stages}", version.name), &format!("{id} {stages}"))
 }
 
-/// Lists the secrets that the request and the tags choose.
+/// Lists the secrets that match the request and `tags`.
 async fn list(
     client: &Client,
     request: ListSecrets,
@@ -333,7 +333,7 @@ async fn list(
         .iter()
         .map(|tag| tag.split_once('=').map_or((tag.as_str(), None), |(key, value)| (key, Some(value))))
         .collect();
-    // The cluster compares beginnings, and keys apart from values.
+    // The server matches by prefix, and matches keys and values independently, so exact matching is done here.
     let request = tags.iter().fold(request, |request, (key, _)| request.filter("tag-key", [*key]));
     let mut listing = Listing::new(long, output);
     let mut next_token = None;
@@ -356,10 +356,10 @@ fn has_tag(secret: &SecretDescription, (key, value): (&str, Option<&str>)) -> bo
     tags.any(|(its_key, its_value)| its_key == key && value.is_none_or(|value| its_value == value))
 }
 
-/// A list that goes out page by page, as text: nothing grows with the number of secrets.
+/// Prints a listing page by page, so that text output needs constant memory.
 struct Listing {
     output: Output,
-    /// Lines with tabs, for a program that wants more than names.
+    /// Whether non-interactive output has tab-separated columns rather than only names.
     long: bool,
     table: Table,
     has_headings: bool,
@@ -467,7 +467,7 @@ fn print_changed(changed: &ChangedSecret, how: &str, output: Output) -> anyhow::
     output.print_done(&json, &format!("{}: {how}", changed.name), &changed.arn)
 }
 
-/// All versions, in the order of creation: a secret has few enough for one answer.
+/// Lists all versions in creation order. A secret has few enough versions to buffer them.
 async fn versions(client: &Client, secret_id: &str, deprecated: bool, output: Output) -> anyhow::Result<()> {
     let mut versions = Vec::new();
     let mut next_token = None;

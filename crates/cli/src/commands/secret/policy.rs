@@ -1,4 +1,4 @@
-//! `conclave secret policy`.
+//! Arguments of `conclave secret policy`.
 
 use std::path::PathBuf;
 
@@ -15,11 +15,11 @@ use crate::output::{Output, stdio};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// Gives a secret a policy, in the place of the one that it has.
+    /// Set or replace a secret's resource policy.
     Put {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
-        /// Refuses a policy that opens the secret to everybody.
+        /// Reject a policy that grants public access.
         #[arg(long)]
         block_public_policy: bool,
         #[command(flatten)]
@@ -27,23 +27,25 @@ pub(crate) enum PolicyCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Prints the policy of a secret; nothing if it has none.
+    /// Print a secret's resource policy, if it has one.
     Get {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes the policy of a secret away.
+    /// Delete a secret's resource policy.
     Delete {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Says what a policy does and should not, and changes nothing. Ends with status 1 if it found something.
+    /// Validate a resource policy without applying it.
+    ///
+    /// Exits 1 if there are findings.
     Validate {
-        /// The secret that the policy is meant for, by name or ARN.
+        /// Name or ARN of the secret that the policy is for.
         #[arg(long, value_name = "ID")]
         secret_id: Option<String>,
         #[command(flatten)]
@@ -51,25 +53,24 @@ pub(crate) enum PolicyCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the names of a secret's policies.
+    /// List the names of a secret's policies.
     List {
-        /// Name or ARN.
+        /// Secret name or ARN.
         secret_id: String,
         #[command(flatten)]
         connection: Connection,
     },
 }
 
-/// The source of a policy.
+/// Policy input options.
 #[derive(Debug, Args)]
 pub(crate) struct DocumentArgs {
-    /// Reads the policy, in JSON, from a file, `-` for stdin [default: stdin]. An answer of `aws` with a policy in it
-    /// will do.
+    /// Read the policy (JSON) from a file, or `-` for stdin [default: stdin]. Also accepts `aws` output that contains a
+    /// policy.
     #[arg(long, value_name = "FILE")]
     pub(crate) from_file: Option<PathBuf>,
 }
 
-/// Runs a command on policies of secrets.
 pub(crate) async fn run(command: PolicyCommand, output: Output) -> anyhow::Result<()> {
     match command {
         PolicyCommand::Put { secret_id, block_public_policy, document, connection } => {
@@ -124,8 +125,7 @@ fn print_changed(changed: &ChangedSecret, output: Output) -> anyhow::Result<()> 
     output.print(&json, |out| writeln!(out, "{}", changed.arn))
 }
 
-/// Reads the policy that a secret or a key is to get from where the arguments say, and warns of what is probably not
-/// meant.
+/// Reads a resource policy for a secret or key, and prints its lint warnings.
 pub(crate) fn read(document: &DocumentArgs) -> anyhow::Result<String> {
     let text = read_policy(document.from_file.as_deref())?;
     warn_of(&text, Kind::Resource);

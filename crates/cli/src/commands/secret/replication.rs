@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 use crate::output::Output;
 use crate::output::format::date;
 
-/// Adds regions.
 pub(crate) async fn replicate(
     client: &Client,
     secret_id: String,
@@ -24,7 +23,6 @@ pub(crate) async fn replicate(
     print(&client.replicate_secret_to_regions(request).await?, output)
 }
 
-/// Takes regions away.
 pub(crate) async fn remove(
     client: &Client,
     secret_id: String,
@@ -34,7 +32,7 @@ pub(crate) async fn remove(
     print(&client.remove_regions_from_replication(secret_id, regions).await?, output)
 }
 
-/// Makes a replica a secret of its own.
+/// Promotes a replica to a standalone secret.
 pub(crate) async fn stop(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
     let arn = client.stop_replication_to_replica(secret_id).await?;
     output.print(&json!({ "ARN": arn }), |out| writeln!(out, "{arn}"))

@@ -9,48 +9,47 @@ use serde_json::{Value, json};
 use crate::output::Output;
 use crate::output::format::date;
 
-/// The function and the schedule of a secret's rotations.
+/// Rotation function and schedule options.
 #[derive(Debug, Args)]
 pub(crate) struct RotationArgs {
-    /// The ARN of the function that rotates [default: the one that the secret has].
+    /// ARN of the rotation function [default: the secret's current function].
     #[arg(long, value_name = "ARN")]
     pub(crate) rotation_lambda_arn: Option<String>,
-    /// Rotates when so many days have passed, 1 to 1000.
+    /// Rotation interval in days, 1 to 1000.
     #[arg(long, value_name = "DAYS", conflicts_with = "schedule_expression")]
     pub(crate) automatically_after_days: Option<i64>,
-    /// Rotates by `rate(...)` or `cron(...)`.
+    /// Rotation schedule, as `rate(...)` or `cron(...)`.
     #[arg(long, value_name = "EXPRESSION")]
     pub(crate) schedule_expression: Option<String>,
-    /// The length of the window in hours, as in `3h`.
+    /// Length of the rotation window in hours, such as `3h`.
     #[arg(long, value_name = "HOURS")]
     pub(crate) duration: Option<String>,
-    /// Only configures, and leaves the rotation for its window.
+    /// Only save the configuration; rotate in the next window.
     #[arg(long)]
     pub(crate) no_rotate_immediately: bool,
-    /// Names the version that the rotation makes [default: a random UUID].
+    /// ID of the version that the rotation creates [default: a random UUID].
     #[arg(long, value_name = "TOKEN")]
     pub(crate) client_request_token: Option<String>,
 }
 
-/// The changes of a rotation. Without one, the rotation is shown.
+/// Actions on a rotation. If none is given, the command shows its status.
 #[derive(Debug, Args)]
 #[group(multiple = false)]
 pub(crate) struct ProgressArgs {
-    /// Has the rotation go on at once, whether it waits for its next try or has failed.
+    /// Retry a waiting or failed rotation now.
     #[arg(long)]
     pub(crate) retry: bool,
-    /// Ends the rotation and all later ones. The version that it has made stays.
+    /// Cancel the rotation and disable future ones. The version that it created is kept.
     #[arg(long)]
     pub(crate) cancel: bool,
-    /// Puts the current value back in force and gives up what an unfinished rotation has made.
+    /// Reinstate the current value and discard the work of an unfinished rotation.
     #[arg(long)]
     pub(crate) rollback: bool,
-    /// Has the function try the current value, and rotates nothing.
+    /// Test the current value with the rotation function, without rotating.
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
 
-/// Configures and rotates.
 pub(crate) async fn rotate(
     client: &Client,
     secret_id: String,
@@ -79,7 +78,6 @@ pub(crate) async fn rotate(
     print(&client.rotate_secret(request).await?, output)
 }
 
-/// Ends rotations.
 pub(crate) async fn cancel(client: &Client, secret_id: String, output: Output) -> anyhow::Result<()> {
     print(&client.cancel_rotate_secret(secret_id).await?, output)
 }
@@ -87,7 +85,7 @@ pub(crate) async fn cancel(client: &Client, secret_id: String, output: Output) -
 const NOT_AT_REST: &str = "the secret is not rotated, or a rotation of it was left unfinished, and a request for a test would \
                            change that; `conclave rotator test` tries its value without";
 
-/// Shows a rotation, or does something about it.
+/// Retries, cancels, rolls back or tests a rotation, or shows its status.
 pub(crate) async fn progress(
     client: &Client,
     secret_id: String,
@@ -98,7 +96,7 @@ pub(crate) async fn progress(
         return cancel(client, secret_id, output).await;
     }
     if args.dry_run {
-        // Or the request would have the secret rotate again, or an unfinished rotation go on.
+        // Otherwise the request would re-enable rotation or resume an unfinished one.
         let report = client.describe_rotation(secret_id.as_str()).await?;
         let is_at_rest = report.enabled == Some(true) && report.pending_version_id.is_none();
         anyhow::ensure!(is_at_rest, "{}", NOT_AT_REST);
@@ -159,7 +157,7 @@ fn show(out: &mut dyn Write, report: &RotationReport) -> io::Result<()> {
     show_halt(out, report, progress)
 }
 
-/// Says where a rotation stands, and what can be done about one that does not go on by itself.
+/// Prints a rotation's current state and, if it is stuck, how to proceed.
 fn show_halt(out: &mut dyn Write, report: &RotationReport, progress: &RotationProgress) -> io::Result<()> {
     if let Some(failure) = &progress.last_failure {
         writeln!(out, "  {:<13} failed {}: {}", failure.step, date(failure.at), failure.reason)?;
@@ -193,7 +191,7 @@ fn print(rotated: &RotatedSecret, output: Output) -> anyhow::Result<()> {
     output.print(&json, |out| writeln!(out, "{}", rotated.version_id.as_ref().unwrap_or(&rotated.arn)))
 }
 
-/// The rules with the members that are there.
+/// Converts rotation rules to JSON, omitting unset fields.
 pub(crate) fn rules_json(rotation: &RotationDescription) -> Option<Value> {
     let rules = rotation.rules.as_ref()?;
     let days = rules.automatically_after_days.map(|days| ("AutomaticallyAfterDays", json!(days)));

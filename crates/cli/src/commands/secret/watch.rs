@@ -1,4 +1,4 @@
-//! `conclave secret watch`: a line for each change, until somebody stops it.
+//! `conclave secret watch`: prints a line for each change until interrupted.
 
 use std::io::{self, Write};
 
@@ -13,7 +13,6 @@ use crate::output::{Output, note, stdio};
 const NOTHING: &str = "what is to be watched? Give names, or --prefix; --prefix \"\" means all secrets";
 const ONLY_IN_JSON: &str = "values are only in JSON: give --output json too";
 
-/// The options of the command.
 pub(crate) struct Wanted {
     pub(crate) secret_ids: Vec<String>,
     pub(crate) prefixes: Vec<String>,
@@ -22,7 +21,7 @@ pub(crate) struct Wanted {
     pub(crate) metadata: bool,
 }
 
-/// Prints changes until the user interrupts it.
+/// Prints changes until interrupted.
 pub(crate) async fn watch(client: &Client, wanted: Wanted, output: Output) -> anyhow::Result<()> {
     if wanted.secret_ids.is_empty() && wanted.prefixes.is_empty() {
         return Err(Usage(NOTHING.to_owned()).into());
@@ -55,7 +54,7 @@ async fn print(client: &Client, wanted: Wanted, output: Output) -> anyhow::Resul
     Ok(())
 }
 
-/// The next event that a node has told.
+/// Returns the next event, reporting interruptions on stderr.
 async fn next(watch: &mut Watch) -> anyhow::Result<Option<WatchEvent>> {
     while let Some(event) = watch.next().await {
         match event? {
@@ -66,7 +65,8 @@ async fn next(watch: &mut Watch) -> anyhow::Result<Option<WatchEvent>> {
     Ok(None)
 }
 
-/// Begins the watch. An index means one of the cluster's present history, whose id any watch tells first.
+/// Starts the watch. `--after` refers to an index in the cluster's current history, so a preliminary watch fetches the
+/// ID of that history.
 async fn begin(client: &Client, wanted: &Wanted) -> anyhow::Result<Watch> {
     let mut request = WatchSecrets::default();
     for secret_id in &wanted.secret_ids {

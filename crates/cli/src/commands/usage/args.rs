@@ -1,4 +1,4 @@
-//! `conclave usage`.
+//! Arguments of `conclave usage`.
 
 use clap::Subcommand;
 
@@ -6,12 +6,14 @@ use crate::connection::Connection;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UsageCommand {
-    /// Reports the secrets and calls of a month, and their cost. `--output csv` is for spreadsheets.
+    /// Report a month's secrets, API calls and cost.
+    ///
+    /// Use `--output csv` for spreadsheets.
     Report {
-        /// The month in UTC, such as 2026-11 [default: the present one].
+        /// Month in UTC, such as 2026-11 [default: the current month].
         #[arg(long, value_name = "YYYY-MM")]
         month: Option<String>,
-        /// The groups of the report: account, region, principal or tag:KEY [default: account].
+        /// Group by account, region, principal or tag:KEY [default: account].
         #[arg(long, value_name = "GROUP")]
         by: Option<String>,
         #[command(flatten)]

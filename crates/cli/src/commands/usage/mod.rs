@@ -1,4 +1,4 @@
-//! `conclave usage`.
+//! `conclave usage`: usage and cost reports.
 
 pub(crate) mod args;
 
@@ -10,7 +10,6 @@ use self::args::UsageCommand;
 use super::{block_on, connect};
 use crate::output::{Output, Table, stdio};
 
-/// Runs a command on usage.
 pub(crate) fn run(command: UsageCommand, output: Output) -> anyhow::Result<()> {
     let UsageCommand::Report { month, by, connection } = command;
     block_on(Box::pin(async move {
@@ -30,7 +29,7 @@ pub(crate) fn run(command: UsageCommand, output: Output) -> anyhow::Result<()> {
     }))
 }
 
-/// The cells of a line behind its group.
+/// Returns the columns that follow the group column.
 fn cells(line: &UsageLine) -> [String; 6] {
     let UsageLine { region, secret_months, charged_secret_months, secrets_cost, calls, calls_cost, .. } = line.clone();
     [region, secret_months, charged_secret_months, secrets_cost, calls.to_string(), calls_cost]
@@ -57,7 +56,8 @@ fn as_csv(report: &GetUsageReportResponse) -> String {
         + &report.lines.iter().map(row).collect::<String>()
 }
 
-/// The report as GetCostAndUsage of AWS's Cost Explorer answers, grouped by the report's group and by usage type.
+/// Formats the report as an AWS Cost Explorer GetCostAndUsage response, grouped by the report's grouping and by usage
+/// type.
 fn as_cost_explorer(report: &GetUsageReportResponse) -> Value {
     let tag = report.group_by.strip_prefix("tag:");
     let groups = report.lines.iter().flat_map(|line| {
@@ -96,7 +96,8 @@ fn as_cost_explorer(report: &GetUsageReportResponse) -> Value {
     })
 }
 
-/// The short name of a region in usage types: `USE1` for `us-east-1`. A name of another form stays.
+/// Returns the region code used in usage types, such as `USE1` for `us-east-1`. Nonstandard names are returned
+/// unchanged.
 fn region_code(region: &str) -> String {
     let [area, direction, number] = region.split('-').collect::<Vec<_>>()[..] else { return region.to_owned() };
     let both = ["north", "south"].iter().find_map(|first| direction.strip_prefix(first)).and_then(|rest| rest.get(..1));

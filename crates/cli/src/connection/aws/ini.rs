@@ -13,10 +13,9 @@ const INHERITED: &str = "DEFAULT";
 /// The entries of a section, by lowercase key.
 pub(super) type Section = BTreeMap<String, Entry>;
 
-/// The value of a key.
 #[derive(Clone)]
 pub(super) struct Entry {
-    /// The line number of the key, from 1.
+    /// One-based line number of the key.
     pub(super) line: usize,
     /// The text after the delimiter.
     pub(super) value: Zeroizing<String>,
@@ -34,7 +33,6 @@ impl Entry {
     }
 }
 
-/// A syntax error.
 #[derive(Debug, thiserror::Error)]
 #[error("line {line} {problem}")]
 pub(super) struct SyntaxError {
@@ -42,7 +40,7 @@ pub(super) struct SyntaxError {
     problem: &'static str,
 }
 
-/// Parses a file into its sections, in their order.
+/// Parses a file into its sections, in order.
 pub(super) fn parse(text: &str) -> Result<Vec<(String, Section)>, SyntaxError> {
     let mut sections: Vec<(String, Section)> = Vec::new();
     // The last key of the current section, and its indentation.

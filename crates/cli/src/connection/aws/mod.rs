@@ -1,6 +1,6 @@
-//! The settings of the AWS tools in this shell: the environment, and the profile that `aws` would use.
+//! Reads the AWS tools' configuration: the environment, and the profile that `aws` would use.
 //!
-//! Profiles that assume a role or use single sign-on are rejected, with the command that provides their credentials.
+//! Profiles that assume a role or use single sign-on are rejected, with a hint on how to export their credentials.
 
 mod ini;
 mod process;
@@ -26,19 +26,19 @@ const SESSION_TOKEN: [&str; 2] = ["AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN"];
 const PROFILE: [&str; 2] = ["AWS_PROFILE", "AWS_DEFAULT_PROFILE"];
 const REGION: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 const CLUSTER_ENDPOINT: [&str; 2] = ["AWS_ENDPOINT_URL_SECRETS_MANAGER", "AWS_ENDPOINT_URL"];
-/// `AWS_ENDPOINT_URL` is left out, because it names the cluster.
+/// Excludes `AWS_ENDPOINT_URL`, which points to the cluster.
 const STORE_ENDPOINT: [&str; 1] = ["AWS_ENDPOINT_URL_S3"];
 const IGNORE_ENDPOINTS: &str = "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS";
 const HTTPS_PORT: u16 = 443;
 
-/// An access key, or the credentials of a session.
+/// An access key or temporary credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct AccessKey {
     pub(crate) id: String,
-    /// Absent where only a session of the key is kept.
+    /// `None` if only a session for the key was saved.
     pub(crate) secret: Option<Zeroizing<String>>,
     pub(crate) session_token: Option<Zeroizing<String>>,
-    /// The profile that it was found in; `None` for the environment.
+    /// Profile that supplied the key, or `None` for the environment.
     pub(crate) profile: Option<String>,
 }
 
@@ -48,7 +48,7 @@ impl fmt::Debug for AccessKey {
     }
 }
 
-/// The settings for a cluster.
+/// AWS settings for connecting to a cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
     pub(crate) access_key: Option<AccessKey>,
@@ -56,15 +56,15 @@ pub(crate) struct Settings {
     pub(crate) endpoint: Option<String>,
     pub(crate) ca: Option<PathBuf>,
     pub(crate) region: Option<String>,
-    /// The reason why there is no access key.
+    /// Why there is no access key.
     pub(crate) problem: Option<String>,
 }
 
 impl Settings {
-    /// Reads the settings that `aws` would have, without running `credential_process`.
+    /// Reads the settings that `aws` would use, without running `credential_process`.
     ///
     /// # Errors
-    /// A file that cannot be read, an unknown profile, or an invalid setting.
+    /// Fails on an unreadable file, an unknown profile or an invalid setting.
     pub(crate) fn read(environment: Environment<'_>) -> Result<Self, String> {
         Self::resolve(environment, |_| false)
     }
@@ -95,7 +95,7 @@ impl Settings {
     }
 }
 
-/// The settings for an S3-compatible store.
+/// AWS settings for an S3-compatible store.
 #[derive(Debug, Default)]
 pub(crate) struct OfStore {
     /// `None` only if no source of credentials is configured at all.
@@ -107,10 +107,10 @@ pub(crate) struct OfStore {
 }
 
 impl OfStore {
-    /// Reads the settings that `aws s3` would have. A profile that the command names replaces the environment.
+    /// Reads the settings that `aws s3` would use. If a profile is named explicitly, the environment is ignored.
     ///
     /// # Errors
-    /// A file that cannot be read, an unknown profile, an invalid setting, or credentials that cannot be obtained.
+    /// Fails on an unreadable file, an unknown profile, an invalid setting, or credentials that cannot be obtained.
     pub(crate) fn read(named: Option<&str>, environment: Environment<'_>) -> Result<Self, String> {
         let sources = Sources::read(named, environment)?;
         let store = Self {
@@ -127,10 +127,7 @@ impl OfStore {
     }
 }
 
-/// Returns the access key of a profile.
-///
-/// # Errors
-/// A file that cannot be read, or a profile without an access key.
+/// Returns a profile's access key, failing if it has none.
 pub(crate) fn access_key_of(profile: &str, environment: Environment<'_>) -> Result<AccessKey, String> {
     let profile = Profile::read(profile, environment)?;
     profile.access_key()?.ok_or_else(|| profile.missing_key())
@@ -146,7 +143,7 @@ pub(super) fn of_environment(environment: Environment<'_>) -> Option<AccessKey> 
     })
 }
 
-/// Returns `host:port` of the cluster that the environment names.
+/// Returns the cluster's `host:port` from the endpoint variables.
 pub(super) fn endpoint_of_environment(environment: Environment<'_>) -> Option<String> {
     address(&CLUSTER_ENDPOINT.iter().find_map(|name| environment.text(name))?)
 }
@@ -161,7 +158,7 @@ fn address(url: &str) -> Option<String> {
 /// A profile, and the environment that overrides it.
 struct Sources<'a> {
     profile: Profile,
-    /// `None` if the command has named the profile.
+    /// `None` if the profile was named explicitly.
     environment: Option<Environment<'a>>,
 }
 

@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 
 use super::AccessKey;
 
-/// Bytes of the program's output.
+/// Maximum size of the program's output.
 const MAX_OUTPUT_BYTES: usize = 64 << 10;
 /// The only version of the output format.
 const VERSION: u32 = 1;
@@ -28,7 +28,7 @@ struct Output {
 pub(super) fn run(command_line: &str, profile: &str) -> Result<AccessKey, String> {
     let words = shlex::split(command_line).ok_or("has an unbalanced quote")?;
     let (program, arguments) = words.split_first().ok_or("names no program")?;
-    // Piped input is a secret value for this command.
+    // Piped stdin carries a secret value for this command, so the child must not consume it.
     let stdin = if io::stdin().is_terminal() { Stdio::inherit() } else { Stdio::null() };
     let failed = |error: io::Error| format!("cannot be run: {program}: {error}");
     let mut child =

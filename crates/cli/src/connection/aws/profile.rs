@@ -11,12 +11,12 @@ use super::ini::{self, Entry, Section};
 use super::{AccessKey, process};
 use crate::connection::Environment;
 
-/// The profile that applies if none is named.
+/// Profile used if none is specified.
 pub(super) const DEFAULT_PROFILE: &str = "default";
 const ACCESS_KEY_ID: &str = "aws_access_key_id";
 const SECRET_ACCESS_KEY: &str = "aws_secret_access_key";
 
-/// One of the two files. A missing file has no sections.
+/// The config file or the credentials file. A missing file has no sections.
 struct File {
     path: PathBuf,
     sections: Vec<(String, Section)>,
@@ -42,7 +42,8 @@ impl File {
     }
 }
 
-/// Expands `~` and variables that make up a whole path component. Service managers and `.env` files leave them in.
+/// Expands `~` and variables that make up a whole path component. Service managers and `.env` files leave them
+/// unexpanded.
 fn expand(path: PathBuf, environment: Environment<'_>) -> PathBuf {
     let components = path.iter().enumerate().map(|(position, component)| {
         let variable = component.to_str().and_then(|text| match text {
@@ -61,7 +62,7 @@ fn is_header(header: &str, kind: &str, name: &str) -> bool {
     header.starts_with(kind) && matches!(&words[..], [_, second] if second == name)
 }
 
-/// A section, and the file that has it.
+/// A section and the file that contains it.
 #[derive(Clone, Copy)]
 struct Scope<'a> {
     path: &'a Path,
@@ -73,7 +74,7 @@ impl<'a> Scope<'a> {
         Some(Setting { path: self.path, key, entry: self.section.get(key)?.clone() })
     }
 
-    /// Returns the access key of this section. Its halves must be in the same file.
+    /// Returns this section's access key. The ID and the secret must be in the same file.
     fn access_key(self, profile: &str) -> Result<Option<AccessKey>, String> {
         let (id, secret) = match (self.setting(ACCESS_KEY_ID), self.setting(SECRET_ACCESS_KEY)) {
             (Some(id), Some(secret)) => (id, secret),
@@ -147,7 +148,7 @@ impl Profile {
         Ok(profile)
     }
 
-    /// Describes where the profile is looked for.
+    /// Describes where the profile was searched for.
     fn locations(&self, what: &str) -> String {
         let (name, credentials, config) = (&self.name, self.credentials.path.display(), self.config.path.display());
         let kind = if name == DEFAULT_PROFILE { "" } else { "profile " };

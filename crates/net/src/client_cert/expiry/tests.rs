@@ -27,10 +27,10 @@ use crate::tls::{PeerDialer, ServerTls, certified_key, client_config, client_por
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 const NOTICE: Duration = Duration::from_mins(1);
-/// Time that a test waits for an event that must happen.
+/// Timeout for an event that must happen.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A client certificate that ends so long after `now`.
+/// Returns a client certificate that expires `left` after `now`.
 fn ending_in(left: Duration, now: SystemTime) -> CertificateDer<'static> {
     let issued = now + left - LEAF_VALIDITY;
     let authority = CertificateAuthority::create("clients", issued).unwrap();
@@ -55,7 +55,7 @@ fn calls_under_way_have_until_the_end_of_the_certificate() {
     let asked_to_leave = Stay { end: Some(now + NOTICE), leave: Some(now), refused: None };
     let left = asked_to_leave.drain_timeout(drain);
     assert!(left > drain && left <= NOTICE, "{left:?}");
-    // A stopping node waits no longer for them than for others.
+    // A shutdown waits no longer for these connections than for others.
     assert_eq!(Stay::until(Some(now + 2 * NOTICE), NOTICE, now).drain_timeout(drain), drain);
     assert_eq!(Stay::until(Some(now), NOTICE, now).drain_timeout(drain), drain);
     assert_eq!(Stay::until(None, NOTICE, now).drain_timeout(drain), drain);
@@ -86,7 +86,7 @@ fn a_session_ends_with_its_certificate_however_often_it_is_resumed() {
     let resumed = connection(NOTICE);
     assert_eq!(resumed.get(b"one").as_deref(), Some(&b"session"[..]));
     assert!(resumed.put(b"two".to_vec(), b"session".to_vec()));
-    // The second one has the certificate of the first.
+    // The resumed session inherits the expiry of the first.
     assert_eq!(connection(Duration::from_hours(2)).get(b"two"), None);
     assert_eq!(connection(NOTICE).take(b"two").as_deref(), Some(&b"session"[..]));
 
@@ -99,7 +99,7 @@ fn a_session_ends_with_its_certificate_however_often_it_is_resumed() {
     assert!(!refused.put(b"four".to_vec(), b"session".to_vec()));
 }
 
-/// An authority that is old enough to have signed certificates which end today.
+/// Returns a CA that is old enough to have issued certificates that expire today.
 fn authority() -> CertificateAuthority {
     CertificateAuthority::create("authority", SystemTime::now() - 2 * LEAF_VALIDITY).unwrap()
 }
@@ -114,7 +114,7 @@ fn client_port(authority: &CertificateAuthority) -> ServerTls {
     client_port_server_config(authority.to_pem().0, &own.certificate, &own.key).unwrap()
 }
 
-/// A port that tells its clients the names in their certificates.
+/// Starts a server that responds with the identity in the client's certificate.
 async fn start(tls: ServerTls, limits: ListenerLimits) -> SocketAddr {
     let who = async |Extension(info): Extension<ConnectionInfo>| match (info.client_identity, info.peer_identity) {
         (Some(client), _) => client.uri().to_owned(),
@@ -137,8 +137,8 @@ async fn call(channel: Channel) -> Result<String, String> {
     Ok(String::from_utf8(answer.into_body().collect().await.unwrap().to_bytes().to_vec()).unwrap())
 }
 
-/// Calls until the call has been sent. One that meets the end of its connection is not, and is repeated by gRPC's
-/// libraries and by the `client` crate.
+/// Retries until the call is sent. A call that races with the connection closing is not sent; gRPC libraries and the
+/// `client` crate retry it too.
 async fn call_for_sure(channel: &Channel) -> String {
     loop {
         match call(channel.clone()).await {
@@ -148,7 +148,7 @@ async fn call_for_sure(channel: &Channel) -> String {
     }
 }
 
-/// A client that has its certificate renewed while it runs.
+/// A client certificate that can be replaced at runtime.
 #[derive(Debug)]
 struct Renewable(Mutex<Arc<CertifiedKey>>);
 
@@ -191,7 +191,7 @@ async fn a_connection_ends_with_its_certificate_and_the_next_one_is_refused_in_w
     assert_eq!(call(channel.clone()).await.unwrap(), "spiffe://corp/old");
     let refused = async {
         loop {
-            // One that meets the end of its connection is not sent.
+            // A call that races with the connection closing is not sent.
             match call(channel.clone()).await {
                 Err(error) if error.contains("spiffe://corp/old cannot be used: it ended on") => break,
                 _ => tokio::task::yield_now().await,
@@ -217,14 +217,14 @@ async fn a_session_whose_certificate_is_about_to_end_is_not_resumed() {
             let name = ServerName::try_from("localhost").unwrap();
             let mut stream = TlsConnector::from(tls.clone()).connect(name, socket).await.unwrap();
             kinds.push(stream.get_ref().1.handshake_kind().unwrap());
-            // The tickets come before the answer.
+            // Session tickets arrive before the response.
             let request = b"POST /who HTTP/1.1\r\nhost: localhost\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
             tokio::io::AsyncWriteExt::write_all(&mut stream, request).await.unwrap();
             let mut answer = String::new();
             _ = timeout(PATIENCE, stream.read_to_string(&mut answer)).await.unwrap();
             assert!(answer.ends_with("spiffe://corp/billing"), "{answer}");
         }
-        // With the post-quantum key exchange, a full handshake may take one more round.
+        // With post-quantum key exchange, a full handshake may take an extra round trip.
         let is_resumed = kinds[1] == HandshakeKind::Resumed;
         assert_eq!(is_resumed, second == HandshakeKind::Resumed, "{left:?}: {kinds:?}");
     }

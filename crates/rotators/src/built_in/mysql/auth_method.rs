@@ -1,21 +1,21 @@
-//! The words by which another account gets its password.
+//! The SQL that sets another account's password.
 
 use super::quoting::{hash, literal};
 
-/// The method of authentication of an account that is changed by a master.
+/// How the master user sets an account's password.
 #[derive(Debug)]
 pub(super) enum Method {
-    /// MariaDB's, with the password as it is. `SET PASSWORD` leaves only a hash in the server's binary log.
+    /// MariaDB, with the cleartext password. `SET PASSWORD` leaves only a hash in the binary log.
     MariaDb,
-    /// MySQL's, by its name and with the password as it is. An old client has not every method, so the alternate gets
-    /// the one of its user.
+    /// MySQL, with this authentication plugin and the cleartext password. Old clients do not support every plugin, so
+    /// the alternate gets the same one as the original user.
     MySql(String),
-    /// `mysql_native_password`, with the hash that it keeps, where others may read the statement.
+    /// `mysql_native_password` with a precomputed hash, for insecure connections.
     Hash,
 }
 
 impl Method {
-    /// The words for `CREATE USER` and `ALTER USER`.
+    /// Returns the `IDENTIFIED` clause for `CREATE USER` and `ALTER USER`.
     pub(super) fn identified(&self, password: &str) -> String {
         match self {
             Self::MariaDb => format!("IDENTIFIED BY {}", literal(password)),
@@ -24,7 +24,7 @@ impl Method {
         }
     }
 
-    /// The statement that changes the password of an account.
+    /// Returns the statement that changes an account's password.
     pub(super) fn change(&self, account: &str, password: &str) -> String {
         match self {
             Self::MariaDb => format!("SET PASSWORD FOR {account} = PASSWORD({})", literal(password)),

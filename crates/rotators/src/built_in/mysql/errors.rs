@@ -1,4 +1,4 @@
-//! Errors of MySQL and MariaDB, in words by which a person can act.
+//! Translates MySQL and MariaDB errors into actionable messages.
 
 use mysql_async::{Error, ServerError};
 use rotation::Failure;
@@ -7,11 +7,11 @@ use crate::connection::reason;
 
 /// ER_MUST_CHANGE_PASSWORD.
 pub(super) const EXPIRED: u16 = 1820;
-/// ER_MISSING_CURRENT_PASSWORD: the user has to prove its password once more.
+/// ER_MISSING_CURRENT_PASSWORD: the user must supply the current password.
 pub(super) const WANTS_CURRENT_PASSWORD: u16 = 3892;
 
-/// The part of an error that may be told. Its text names users and hosts, or repeats the statement, and a caller who
-/// may see why a rotation fails need not know them.
+/// Describes an error without the server's message. That message names users and hosts or echoes the statement, which
+/// callers who can see a rotation failure must not learn.
 pub(super) fn told(error: &ServerError) -> String {
     let ServerError { code, state, .. } = error;
     match meaning(*code) {
@@ -27,7 +27,7 @@ pub(super) fn failure(what: &str, error: &Error) -> Failure {
     }
 }
 
-/// The meaning of an error, if a person can do something about it.
+/// Explains an error code that an operator can act on.
 const fn meaning(code: u16) -> Option<&'static str> {
     Some(match code {
         1040 | 1203 | 1226 => "there are too many connections, or the user has reached one of its limits",

@@ -1,10 +1,11 @@
-//! The login of a MySQL connection, which is passed on packet by packet.
+//! Proxies the MySQL login handshake packet by packet.
 //!
-//! The driver speaks as to a server on this machine, without TLS. Here its connection gets TLS if the server has it,
-//! and what the server asks for is looked at first: a driver on a Unix socket tells the password as it is.
+//! The driver believes that it is talking to a local server without TLS. The proxy upgrades the connection to TLS if
+//! the server supports it, and inspects each authentication request, because a driver on a Unix socket would send the
+//! password in cleartext.
 //!
-//! Source: "Connection Phase" of the MySQL client/server protocol. TLS takes a packet of the client, so the numbers of
-//! the packets after it differ by one between the two sides.
+//! Source: "Connection Phase" of the MySQL client/server protocol. The TLS request is an extra client packet, so later
+//! sequence numbers differ by one between the two sides.
 
 use std::io;
 
@@ -16,32 +17,32 @@ use zeroize::Zeroizing;
 use crate::connection::{SHOWS_PASSWORD, Socket};
 use crate::relay::{Findings, Way};
 
-/// Bytes of a packet before the login is over; a greeting has some hundred.
+/// Maximum packet size during login. A greeting is a few hundred bytes.
 const MOST_BYTES: usize = 16 << 10;
-/// Packets of the server before the login is over; the longest has five.
+/// Maximum number of server packets during login. The longest exchange has five.
 const MOST_PACKETS: usize = 16;
 const HEAD_BYTES: usize = 4;
-/// CLIENT_SSL, in the second of the bytes that tell what a side is capable of.
+/// CLIENT_SSL, in the second byte of the capability flags.
 const HAS_TLS: u8 = 0x08;
-/// Bytes of a client's answer before its user name. They are also its request for TLS.
+/// Length of the client's handshake response before the user name. The same bytes form its TLS request.
 const REQUEST_BYTES: usize = 32;
 
-/// First bytes of the server's packets.
+/// The first byte of a server packet gives its type.
 const OK: u8 = 0x00;
 const MORE_DATA: u8 = 0x01;
 const OTHER_METHOD: u8 = 0xfe;
 const ERROR: u8 = 0xff;
-/// Answers of `caching_sha2_password`: the password is known, and the password is wanted.
+/// Status bytes of `caching_sha2_password`: fast authentication succeeded, or the full password is required.
 const IS_KNOWN: u8 = 0x03;
 const TELL_ME: u8 = 0x04;
-/// Methods that the driver has and that prove a password without telling it, but for [`TELL_ME`].
+/// Authentication plugins that the driver supports and that do not reveal the password, except after [`TELL_ME`].
 const METHODS: [&[u8]; 2] = [b"mysql_native_password", b"caching_sha2_password"];
 
-/// Passes a login on, and answers the server's side of the connection when it is over.
+/// Proxies a login and returns the server connection once it has finished.
 ///
 /// # Errors
-/// When either side ends it, and when the server lacks the TLS that is demanded. `PermissionDenied` when the server
-/// wants another login than it may have, such as a password that others could read.
+/// Fails if either side disconnects, or if TLS is required and the server lacks it. Returns `PermissionDenied` if the
+/// server requests a disallowed authentication method, such as a cleartext password on an insecure connection.
 pub(crate) async fn pass(
     driver: &mut UnixStream,
     mut server: Box<dyn Socket>,
@@ -84,7 +85,7 @@ pub(crate) async fn pass(
     Err(no_mysql())
 }
 
-/// The side that speaks next.
+/// The side that sends the next packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
     Server,
@@ -93,7 +94,7 @@ enum Next {
     Over,
 }
 
-/// A packet with its head: three bytes of length, and its number.
+/// A packet, including its header: a three-byte length and a sequence number.
 struct Packet(Zeroizing<Vec<u8>>);
 
 impl Packet {
@@ -132,9 +133,10 @@ impl Packet {
         self
     }
 
-    /// Takes the mention of TLS out of a greeting, and answers whether it was there.
+    /// Clears the TLS capability in a greeting, and returns whether it was set.
     fn take_tls(&mut self) -> io::Result<bool> {
-        // The protocol's version, that of the server up to a zero, a number, eight bytes of a challenge, and a zero.
+        // Skip the protocol version, the NUL-terminated server version, the connection ID, eight challenge bytes and a
+        // filler byte.
         let version = self.body().iter().position(|byte| *byte == 0).ok_or_else(no_mysql)?;
         let capabilities = HEAD_BYTES + version + 1 + 4 + 8 + 1;
         let second = self.0.get_mut(capabilities + 1).ok_or_else(no_mysql)?;
@@ -143,7 +145,7 @@ impl Packet {
         Ok(has_tls)
     }
 
-    /// Has a client's answer say that it comes over TLS, and makes the request for that, which is its beginning.
+    /// Sets the TLS capability in a handshake response, and returns the matching TLS request, which is its prefix.
     fn ask_for_tls(&mut self) -> io::Result<Self> {
         *self.0.get_mut(HEAD_BYTES + 1).ok_or_else(no_mysql)? |= HAS_TLS;
         let body = self.body().get(..REQUEST_BYTES).ok_or_else(no_mysql)?;
@@ -152,10 +154,10 @@ impl Packet {
         Ok(Self(Zeroizing::new([&[length, 0, 0, number], body].concat())))
     }
 
-    /// The next step after a packet of the server.
+    /// Decides who sends next after this server packet.
     ///
     /// # Errors
-    /// When it asks for the password as it is and may not see it, and when the driver has not what it asks for.
+    /// Fails if an untrusted server requests the cleartext password, or if the driver lacks the requested plugin.
     fn next(&self, may_see_passwords: bool) -> io::Result<Next> {
         match self.body() {
             [OK | ERROR, ..] => Ok(Next::Over),

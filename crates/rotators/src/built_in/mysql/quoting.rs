@@ -1,23 +1,23 @@
-//! Texts in statements of MySQL, with the empty `sql_mode` of our sessions.
+//! Quoting and scanning of MySQL statements. Assumes the empty `sql_mode` that the rotator's sessions set.
 
 use sha1::{Digest, Sha1};
 
-/// A text as a literal.
+/// Quotes a string literal.
 pub(super) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-/// An account: a user's name, and the hosts from which it may log in.
+/// Formats an account name as `'user'@'host'`.
 pub(super) fn account(user: &str, host: &str) -> String {
     format!("{}@{}", literal(user), literal(host))
 }
 
-/// A password as `mysql_native_password` keeps it.
+/// Returns the `mysql_native_password` hash of a password.
 pub(super) fn hash(password: &str) -> String {
     format!("*{}", hex::encode_upper(Sha1::digest(Sha1::digest(password))))
 }
 
-/// Parts a statement at the first place where `at` stands outside of quotes.
+/// Splits a statement at the first unquoted occurrence of `at`.
 pub(super) fn split_unquoted<'a>(statement: &'a str, at: &str) -> Option<(&'a str, &'a str)> {
     let mut quote = None;
     let mut escaped = false;
@@ -38,7 +38,7 @@ pub(super) fn split_unquoted<'a>(statement: &'a str, at: &str) -> Option<(&'a st
     None
 }
 
-/// Returns whether a statement has these words outside of quotes.
+/// Returns whether a statement contains `words` outside quotes.
 pub(super) fn has_unquoted(statement: &str, words: &str) -> bool {
     split_unquoted(statement, words).is_some()
 }
@@ -47,7 +47,7 @@ pub(super) fn has_unquoted(statement: &str, words: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// The example of MariaDB's documentation of `PASSWORD()`.
+    /// Uses the example from MariaDB's documentation of `PASSWORD()`.
     #[test]
     fn a_password_is_hashed_as_the_server_does_it() {
         assert_eq!(hash("notagoodpwd"), "*3A70EE9FC6594F88CE9E959CD51C5A1C002DC937");

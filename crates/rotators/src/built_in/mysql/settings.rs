@@ -1,18 +1,17 @@
-//! The rights and settings of an account, as the server tells them, and the statements that give another account the
-//! same.
+//! Reads a MySQL account's privileges and settings, and generates the statements that copy them to another account.
 //!
-//! `SHOW GRANTS` tells rights and granted roles, and in MariaDB default roles. `SHOW CREATE USER` tells limits, demands
-//! on connections, rules for passwords, and MySQL's default roles, without which granted roles are of no use.
+//! `SHOW GRANTS` reports privileges, granted roles and MariaDB's default roles. `SHOW CREATE USER` reports resource
+//! limits, TLS requirements, password policies and MySQL's default roles, without which granted roles have no effect.
 
 use rotation::Failure;
 
 use super::quoting::{has_unquoted, split_unquoted};
 
-/// Beginnings of the settings in `SHOW CREATE USER`, after the method of authentication. MySQL always has the first
-/// one; MariaDB leaves out what is not set.
+/// Keywords that can start the options in `SHOW CREATE USER`, after the authentication clause. MySQL always prints the
+/// first; MariaDB omits unset options.
 const BEGINNINGS: [&str; 4] = [" REQUIRE ", " WITH ", " ACCOUNT ", " PASSWORD EXPIRE"];
 
-/// Settings that a server tells only if they are set, and the words that take them back.
+/// Options that the server prints only when set, with the clauses that reset them.
 const TAKEN_BACK: [(&str, &str); 9] = [
     (" REQUIRE ", "REQUIRE NONE"),
     (" MAX_QUERIES_PER_HOUR ", "WITH MAX_QUERIES_PER_HOUR 0"),
@@ -25,22 +24,22 @@ const TAKEN_BACK: [(&str, &str); 9] = [
     (" PASSWORD EXPIRE", "PASSWORD EXPIRE DEFAULT"),
 ];
 
-/// The settings of an account, as statements that give them to another one.
+/// An account's settings, as SQL that applies them to another account.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Settings {
-    /// Rights and granted roles.
+    /// Privileges and granted roles.
     grants: Vec<String>,
     /// The statement that sets the default roles.
     default_role: Option<String>,
-    /// The words of `ALTER USER` that set all others.
+    /// The `ALTER USER` clauses for all other settings.
     options: String,
 }
 
 impl Settings {
-    /// Reads what a server tells of an account, for the account `to`.
+    /// Parses the output of `SHOW GRANTS` and `SHOW CREATE USER`, rewriting it for the account `to`.
     ///
     /// # Errors
-    /// For a form that is not known. Left out, it could be a right that the application needs.
+    /// Fails on unrecognized output. Skipping it could drop a privilege that the application needs.
     pub(super) fn read(shown_grants: &[String], created: &str, to: &str) -> Result<Self, Failure> {
         let unknown = || Failure::new("the rights of the user have a form that cannot be passed on");
         let mut grants = Vec::new();
@@ -60,16 +59,16 @@ impl Settings {
         Ok(Self { grants, default_role, options: options.to_owned() })
     }
 
-    /// Returns whether a person has locked the account.
+    /// Returns whether an administrator has locked the account.
     pub(super) fn are_locked(&self) -> bool {
         has_unquoted(&self.options, " ACCOUNT LOCK")
     }
 
-    /// The statements that give the account `to` these settings in the place of the ones that it has. The last one also
-    /// ends a lock after failed logins.
+    /// Returns the statements that change the settings of the account `to` from `has` to these. The last one also
+    /// clears a lockout caused by failed logins.
     pub(super) fn changes(&self, has: &Self, to: &str) -> Vec<String> {
         let is_missing = |grant: &&String| !has.grants.contains(grant);
-        // A partial revocation comes after the grant that it is of.
+        // A partial revoke must be repeated after the grant that it restricts.
         let is_any_missing = self.grants.iter().any(|grant| is_missing(&grant));
         let is_due = |grant: &&String| is_missing(grant) || is_any_missing && grant.starts_with("REVOKE ");
         let mut changes: Vec<_> = self.grants.iter().filter(is_due).cloned().collect();
@@ -88,8 +87,8 @@ impl Settings {
     }
 }
 
-/// A line of `SHOW GRANTS` for another user; `None` for one that is not known. What it says of the password and of
-/// connections is left out.
+/// Rewrites a line of `SHOW GRANTS` for another user, without its password and connection options. Returns `None` if
+/// the line is not recognized.
 fn passed_on(grant: &str, user: &str) -> Option<String> {
     let (word, between) = match grant.split(' ').next()? {
         "GRANT" => ("GRANT", " TO "),
@@ -106,10 +105,10 @@ fn passed_on(grant: &str, user: &str) -> Option<String> {
     Some(format!("{rights}{between}{user}{option}"))
 }
 
-/// The host of the account that takes turns, from the hosts of the accounts with each of the two names.
+/// Selects the host of the alternating accounts, given the hosts of the accounts with each user name.
 ///
 /// # Errors
-/// When the application could log in by an account that is not changed.
+/// Fails if the application could log in through an account that is not rotated.
 pub(super) fn common_host<'a>(of_user: &'a [String], of_alternate: &[String]) -> Result<&'a str, Failure> {
     let is_shared = |host: &&String| of_alternate.is_empty() || of_alternate.contains(host);
     let shared: Vec<_> = of_user.iter().filter(is_shared).collect();
@@ -120,7 +119,7 @@ pub(super) fn common_host<'a>(of_user: &'a [String], of_alternate: &[String]) ->
             "the two users that take turns have accounts for different hosts: drop the one that no application uses, or \
              give it the other's host by RENAME USER",
         )),
-        // Accounts for all hosts were there before, and both have had their turn.
+        // Both users already have a wildcard account, so both have been rotated before.
         [..] if !of_alternate.is_empty() && shared.iter().any(|host| *host == "%") => Ok("%"),
         [..] => Err(Failure::new(
             "the user has accounts for several hosts, and only one of them can take turns: keep one account",
@@ -161,7 +160,7 @@ mod tests {
         assert_eq!(passed_on("DROP USER x", B), None);
     }
 
-    /// The statement is of MySQL 9.6.
+    /// The statement comes from MySQL 9.6.
     #[test]
     fn an_account_of_mysql_is_given_what_the_other_has() {
         let user = read(
@@ -190,7 +189,7 @@ mod tests {
         assert!(new.changes(&user, B).contains(&"ALTER USER 'b'@'%' DEFAULT ROLE NONE".to_owned()));
     }
 
-    /// The statements are of MariaDB 10.11.
+    /// The statements come from MariaDB 10.11.
     #[test]
     fn an_account_of_mariadb_is_given_what_the_other_has() {
         let user = read(

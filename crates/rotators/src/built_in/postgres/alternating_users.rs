@@ -1,12 +1,12 @@
-//! Two users of PostgreSQL that take turns, and are one to their application.
+//! Makes two alternating PostgreSQL users indistinguishable to their application.
 //!
-//! The second user stands in for the first. It is a member of the first, and its sessions begin with `SET ROLE` to the
-//! first, by a setting of the role. So it has the same rights, and everything that it makes belongs to the first:
-//! tables from one month can be changed in the next. Membership in both directions is impossible, and default
-//! privileges give no right to alter a table.
+//! The second user is a member of the first, and a role setting starts its sessions with `SET ROLE` to the first. It
+//! therefore has the same privileges, and everything that it creates belongs to the first user, so tables created
+//! before a rotation can be altered after it. The alternatives do not work: membership cannot be mutual, and default
+//! privileges do not allow altering a table.
 //!
-//! A role does not inherit settings and attributes. They are copied from the first user each time that the second one
-//! takes its turn. If an administrator has made two users that are not members of each other, only their passwords are
+//! Roles do not inherit settings and attributes, so these are copied from the first user on every rotation to the
+//! second. If an administrator created two users and neither is a member of the other, only their passwords are
 //! changed.
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
@@ -16,7 +16,7 @@ use tokio_postgres::error::SqlState;
 
 use super::{PostgresSession, failure, refusal, text};
 
-/// Settings whose values are lists of quoted names. `ALTER ROLE` takes the elements, and no list in one text.
+/// Settings whose values are lists of quoted names. `ALTER ROLE` needs the separate elements, not a single string.
 const LISTS: [&str; 6] = [
     "local_preload_libraries",
     "search_path",
@@ -25,7 +25,7 @@ const LISTS: [&str; 6] = [
     "temp_tablespaces",
     "unix_socket_directories",
 ];
-/// Versions that ignore `ALTER ROLE ... SET role`: a fault of one week in November 2024.
+/// Versions that ignore `ALTER ROLE ... SET role`, a regression that lasted a week in November 2024.
 const IGNORE_ROLES: [&str; 6] = ["120021", "130017", "140014", "150009", "160005", "170001"];
 
 const OWNS: &str = "the user in force owns tables or other objects that the next one cannot use: in each of its databases, \
@@ -34,7 +34,7 @@ const IGNORES_ROLES: &str = "this minor version of PostgreSQL ignores ALTER ROLE
                              turns need: install a newer one";
 
 impl PostgresSession {
-    /// Makes `user` the same to an application as `like`, inside of the transaction that gives it its password.
+    /// Makes `user` equivalent to `like` for an application. Runs in the transaction that sets its password.
     pub(super) async fn stand_in(&self, user: &str, like: &str) -> Result<(), Failure> {
         let (relation, version) = self.relation(user, like).await?;
         let is_new = relation == "new";
@@ -54,8 +54,8 @@ impl PostgresSession {
         self.copy_settings(user, like).await
     }
 
-    /// The relation of `user` to `like`, and the version of the server. An `owner` has made objects that `user` cannot
-    /// use, since `like` is its stand-in and did not act in its name.
+    /// Returns the relation of `user` to `like`, and the server version. `owner` means that `like` is a member of
+    /// `user` but created objects under its own name, which `user` cannot use.
     async fn relation(&self, user: &str, like: &str) -> Result<(String, String), Failure> {
         let (user, like) = (escape_literal(user), escape_literal(like));
         let query = format!(
@@ -74,7 +74,7 @@ impl PostgresSession {
         Ok((column(0), column(1)))
     }
 
-    /// The attributes that count before a session has taken its role.
+    /// Copies the attributes that apply before a session switches its role.
     async fn copy_attributes(&self, user: &str, like: &str) -> Result<(), Failure> {
         let query = format!(
             "SELECT CASE WHEN this.rolreplication = other.rolreplication THEN '' \
@@ -90,7 +90,7 @@ impl PostgresSession {
             let column = |column| text(&row, column).unwrap_or_default();
             let limit: i32 = column(1).parse().map_err(|_| Failure::new("the user's limit of connections is none"))?;
             let (user, until) = (escape_identifier(user), escape_literal(column(2)));
-            // Only a master with REPLICATION may name it, so nothing is said of it where both are the same.
+            // Only a master with REPLICATION may specify that attribute, so it is omitted if both users agree.
             let change = format!("ALTER ROLE {user} WITH {} CONNECTION LIMIT {limit} VALID UNTIL {until}", column(0));
             let changed = self.client.batch_execute(&change).await;
             changed.map_err(|error| not_copied("REPLICATION, CONNECTION LIMIT or VALID UNTIL", &error))?;
@@ -98,7 +98,7 @@ impl PostgresSession {
         Ok(())
     }
 
-    /// Gives the settings of `like` to `user`, those of single databases too, and takes others away.
+    /// Copies the settings of `like` to `user`, including per-database ones, and resets all others.
     async fn copy_settings(&self, user: &str, like: &str) -> Result<(), Failure> {
         let (name, like) = (escape_literal(user), escape_literal(like));
         let query = format!(
@@ -124,7 +124,7 @@ impl PostgresSession {
     }
 }
 
-/// A part of `ALTER ROLE` that holds for one of the users only.
+/// Reports an attribute or setting that could not be copied.
 fn not_copied(what: &str, error: &Error) -> Failure {
     let failure = failure(&format!("the other user did not get {what}"), error);
     if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) {
@@ -135,7 +135,7 @@ fn not_copied(what: &str, error: &Error) -> Failure {
     failure
 }
 
-/// The statement that gives a role a setting, in one database or in all; without a value, takes it away.
+/// Returns the statement that sets a role's setting for one database or all. Resets it if `value` is `None`.
 fn setting(user: &str, base: &str, name: &str, value: Option<&str>) -> String {
     let base = if base.is_empty() { String::new() } else { format!(" IN DATABASE {}", escape_identifier(base)) };
     let role = format!("ALTER ROLE {}{base}", escape_identifier(user));
@@ -146,7 +146,7 @@ fn setting(user: &str, base: &str, name: &str, value: Option<&str>) -> String {
     format!("{role} SET {setting} TO {}", values.join(", "))
 }
 
-/// The elements of a list as `quote_identifier` writes them.
+/// Splits a list whose elements were quoted by `quote_identifier`.
 fn elements(list: &str) -> Vec<String> {
     let mut elements = vec![String::new()];
     let (mut is_quoted, mut chars) = (false, list.chars().peekable());

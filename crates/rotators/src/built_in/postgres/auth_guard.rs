@@ -1,7 +1,7 @@
-//! A look at how a server of PostgreSQL asks for the password, before the driver answers.
+//! Inspects a PostgreSQL server's authentication requests before the driver responds.
 //!
-//! The driver sends a password in the clear to any server that asks for it so. So its connections pass this guard. It
-//! reads the server's messages until the login is over, and ends a connection on which no password may be told.
+//! The driver sends a cleartext password to any server that asks for one. This guard reads the server's messages until
+//! the login completes, and fails the connection if an untrusted server makes such a request.
 
 use std::future::Future;
 use std::io;
@@ -15,42 +15,43 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use crate::connection::{Metered, SHOWS_PASSWORD};
 use crate::tls::Acquaintance;
 
-/// The kind of message by which a server says how to log in, and its answers "you are in" and "the password as it is".
+/// The type byte of authentication messages, followed by the codes of AuthenticationOk and
+/// AuthenticationCleartextPassword.
 const AUTHENTICATION: u8 = b'R';
 const OK: u32 = 0;
 const CLEARTEXT_PASSWORD: u32 = 3;
-/// The kind of a message, its length and the number of an authentication.
+/// The message type, the length and the authentication code.
 const HEAD_BYTES: usize = 9;
 
-/// A connection whose server is heard first.
+/// A stream that inspects the server's messages before passing them on.
 pub(super) struct Guard<S> {
     socket: S,
-    /// Absent once nothing has to be looked at any more.
+    /// `None` once no further inspection is needed.
     login: Option<Login>,
 }
 
 impl<S> Guard<S> {
-    /// For a connection without TLS, or one that is still to have it.
+    /// Wraps a connection that does not use TLS or has not negotiated it yet.
     pub(super) fn new(socket: S, asks_for_tls: bool) -> Self {
-        // The answer to that question is one byte without a head.
+        // The response to an SSLRequest is a single byte without a header.
         let skipped = usize::from(asks_for_tls);
         Self { socket, login: Some(Login { skipped, ..Login::default() }) }
     }
 }
 
-/// The progress of a login.
+/// The state of the login message parser.
 #[derive(Default)]
 struct Login {
     head: Vec<u8>,
-    /// Bytes that are not looked at, before the next head.
+    /// Bytes to skip before the next header.
     skipped: usize,
 }
 
 impl Login {
-    /// Takes in what the server has said, and answers whether the login is over.
+    /// Consumes bytes from the server, and returns whether the login is complete.
     ///
     /// # Errors
-    /// When the server asks for the password as it is.
+    /// Fails if the server requests a cleartext password.
     fn hear(&mut self, mut said: &[u8]) -> io::Result<bool> {
         while let Some((byte, rest)) = said.split_first() {
             if self.skipped > 0 {
@@ -65,7 +66,7 @@ impl Login {
             else {
                 continue;
             };
-            // The length counts its own four bytes.
+            // The length includes its own four bytes.
             let body = usize::try_from(length).unwrap_or(usize::MAX).saturating_sub(4);
             let is_authentication = self.head.first() == Some(&AUTHENTICATION);
             if !is_authentication || body < 4 {
@@ -120,7 +121,7 @@ impl<S: TlsStream + Unpin> TlsStream for Guard<S> {
 type Rustls = <MakeRustlsConnect as MakeTlsConnect<Metered>>::TlsConnect;
 type Encrypted = <MakeRustlsConnect as MakeTlsConnect<Metered>>::Stream;
 
-/// TLS under a guard.
+/// A TLS connector that guards the encrypted stream.
 pub(super) struct Connector {
     pub(super) tls: Rustls,
     pub(super) acquaintance: Acquaintance,
@@ -150,7 +151,7 @@ mod tests {
         [&[kind], &length.to_be_bytes()[..], body].concat()
     }
 
-    /// All ways in which a network may cut what is said.
+    /// Feeds the input in every way that the network could fragment it.
     fn hear(said: &[u8], skipped: usize) -> Vec<Result<bool, String>> {
         let mut heard = Vec::new();
         for pieces in 1..=said.len() {

@@ -1,6 +1,6 @@
-//! The verifier that PostgreSQL keeps of a password for SCRAM-SHA-256, as RFC 5803 writes it.
+//! Computes PostgreSQL's SCRAM-SHA-256 password verifiers, in the format of RFC 5803.
 //!
-//! The protocol's own library makes verifiers of 4,096 iterations only, whatever a server is set to.
+//! The protocol library always uses 4,096 iterations, regardless of the server's setting.
 
 use std::num::NonZeroU32;
 
@@ -13,16 +13,16 @@ use base64::engine::general_purpose::STANDARD;
 use rotation::Failure;
 use zeroize::Zeroizing;
 
-/// Iterations of servers that have no setting for them.
+/// The iteration count for servers without a `scram_iterations` setting.
 pub(super) const ITERATIONS: u32 = 4_096;
-/// The most that is computed, in about half a second. The server says how many there are, and may be anybody.
+/// The iteration limit, about half a second of work. The count comes from the server, which is untrusted.
 const MOST_ITERATIONS: u32 = 1_000_000;
 const SALT_BYTES: usize = 16;
 
-/// The verifier of a password under a fresh salt.
+/// Computes a password's verifier with a random salt.
 ///
 /// # Errors
-/// When a server wants more iterations than are computed.
+/// Fails if the iteration count is out of range.
 pub(super) fn verifier(password: &str, iterations: u32) -> Result<String, Failure> {
     let iterations = NonZeroU32::new(iterations).filter(|iterations| iterations.get() <= MOST_ITERATIONS);
     let iterations = iterations
@@ -33,7 +33,7 @@ pub(super) fn verifier(password: &str, iterations: u32) -> Result<String, Failur
 }
 
 fn salted(password: &str, iterations: NonZeroU32, salt: &[u8]) -> String {
-    // A password that cannot be normalized is taken as it is, by servers and clients alike.
+    // Servers and clients both use the raw password if SASLprep fails.
     let prepared = Zeroizing::new(stringprep::saslprep(password).map_or_else(|_| password.to_owned(), Into::into));
     let mut salted = Zeroizing::new([0; SHA256_OUTPUT_LEN]);
     pbkdf2::derive(PBKDF2_HMAC_SHA256, iterations, salt, prepared.as_bytes(), &mut *salted);
@@ -48,7 +48,7 @@ fn salted(password: &str, iterations: NonZeroU32, salt: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    /// The vector of the protocol's own library, and one that Python's `hashlib` has made of the same salt.
+    /// Uses the protocol library's test vector, and one computed with Python's `hashlib` from the same salt.
     #[test]
     fn a_verifier_is_the_one_that_a_server_would_make() {
         let salt: Vec<u8> = (1..=16).collect();

@@ -11,7 +11,7 @@ use files::Access;
 pub(super) struct CursorFile {
     path: PathBuf,
     saved: u64,
-    /// True if the last write failed. Keeps a full disk from flooding the log.
+    /// Whether the last write failed. Prevents a full disk from flooding the log.
     is_failing: bool,
 }
 

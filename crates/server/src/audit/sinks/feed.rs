@@ -103,7 +103,8 @@ impl Feed {
         self.cursor
     }
 
-    /// Returns the next batch without consuming it. As lines, it has at most `max_bytes`, unless it is one record.
+    /// Returns the next batch without consuming it. Its NDJSON encoding fits in `max_bytes`, unless the batch is a
+    /// single record.
     pub(super) fn peek(&mut self, max_bytes: usize) -> anyhow::Result<Vec<Event>> {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         while batch.len() < BATCH_RECORDS {

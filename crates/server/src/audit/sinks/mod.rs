@@ -46,10 +46,10 @@ const BATCH_BYTES: usize = 512 << 10;
 pub(crate) struct Sinks(Vec<Sink>);
 
 impl Sinks {
-    /// Loads the sinks of a configuration. Does not connect to any receiver or write any file.
+    /// Loads the configured sinks. Does not connect to any receiver or write any file.
     ///
     /// # Errors
-    /// A file that the configuration names cannot be read, or a client certificate is unusable.
+    /// Fails if a configured file is unreadable or a client certificate is unusable.
     pub(crate) fn load(config: &Config) -> anyhow::Result<Self> {
         let (audit, mut sinks) = (&config.audit, Vec::new());
         if let Some(file) = &audit.file {
@@ -70,10 +70,7 @@ impl Sinks {
         self.0.iter().filter_map(|sink| sink.validate().with_context(|| format!("[audit.{}]", sink.name())).err())
     }
 
-    /// Starts delivering the records of this node.
-    ///
-    /// # Errors
-    /// A thread cannot be spawned.
+    /// Spawns a thread per sink to deliver this node's records.
     pub(crate) fn start(self, data_dir: &Path, trail: &Arc<NodeTrail>) -> anyhow::Result<RunningSinks> {
         let (stop, mut progress) = (CancellationToken::new(), Vec::new());
         let (alive, exited) = mpsc::channel(1);

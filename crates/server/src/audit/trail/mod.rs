@@ -1,4 +1,4 @@
-//! The audit trail of the node: where it is, and the copies that the members give each other.
+//! Opens the node's audit trail, anchors it in the replicated state, and replicates audit records between members.
 
 mod rejoin;
 
@@ -18,23 +18,23 @@ use types::{NodeId, Principal, ProposalId, TrailChain, limits};
 use crate::clock::SystemClock;
 use crate::config::{Config, Durable};
 
-/// Folder of the trail in the data directory.
+/// The audit trail's subdirectory in the data directory.
 pub const FOLDER: &str = "audit";
-/// Pause between two looks for records that a peer has. A search on any node finds what is as old.
+/// Interval between polls for new records on peers. A search on any node finds records of at least this age.
 const COPY_EVERY: Duration = Duration::from_millis(400);
-/// Pause between two reports to the cluster.
+/// Interval between anchor proposals.
 const ANCHOR_EVERY: Duration = Duration::from_secs(1);
 /// Consecutive failures to anchor or to copy after which a warning is logged. A few are normal during an election.
 const WARN_AFTER_FAILURES: u64 = 60;
-/// Answers that are taken from one peer before the next one has its turn.
+/// Maximum number of responses fetched from one peer before moving on to the next.
 const ANSWERS_AT_ONCE: usize = 64;
 
-/// Time for some heartbeats, before a node stops.
+/// Time to wait for a few heartbeats during shutdown.
 const RELEASE_TIME: Duration = Duration::from_millis(500);
-/// Level from which on the trail has the beginnings of requests.
+/// The first cluster version whose audit trail contains intent records.
 const BEGINNINGS: Level = Level(2);
 
-/// Opens the trail. A node without space for it starts all the same, and says why it serves nothing.
+/// Opens the audit trail. If the disk is full, the node still starts and reports why it rejects requests.
 pub(crate) async fn open(config: &Config, barrier: Arc<Barrier>) -> anyhow::Result<Arc<NodeTrail>> {
     let options = TrailOptions {
         region: config.cluster.regions.first().map(ToString::to_string).unwrap_or_default(),
@@ -46,32 +46,32 @@ pub(crate) async fn open(config: &Config, barrier: Arc<Barrier>) -> anyhow::Resu
     Ok(Arc::new(opened))
 }
 
-/// Has requests written down when they begin, while the cluster has a level at which every program can read that.
+/// Enables intent records whenever the cluster version guarantees that every member can read them.
 pub(crate) fn write_beginnings(replica: &Replica, trail: &NodeTrail) {
-    // The changes keep nothing of the replica running.
+    // This handle does not keep the replica alive.
     let changes = replica.access_changes();
     trail.write_beginnings(move || changes.current().state.level() >= BEGINNINGS);
 }
 
-/// Settles the notes of a node that stops, while it still hears its peers: heartbeats release its own notes and those
-/// that it holds, and it writes down the rest.
+/// Settles witness notes during shutdown, while peers are still reachable. Heartbeats release the node's own notes and
+/// those that it holds for others, and the remaining ones are persisted.
 pub(crate) async fn settle_notes(trail: Arc<NodeTrail>, durable: Durable) {
     if trail.refuse_notes() || durable == Durable::TwoMachines {
-        // The last flush of the node reports a failure.
+        // The node's final flush reports any failure.
         let _flushed = trail.flush().durable().await;
         tokio::time::sleep(RELEASE_TIME).await;
     }
-    // A panic there has been reported.
+    // A panic in the task has already been reported.
     let _written = tokio::task::spawn_blocking(move || trail.write_notes()).await;
 }
 
-/// The trail as its peers read it.
+/// Exposes the audit trail to peers.
 pub(crate) struct OfPeers {
     pub(crate) trail: Arc<NodeTrail>,
     pub(crate) durable: Durable,
 }
 
-/// The anchors that a state has.
+/// Returns the audit trail anchors in the replicated state.
 pub fn anchors(state: &State) -> Vec<Anchor> {
     let of_node = |trail: &Arc<TrailAnchors>| {
         let node = trail.node;
@@ -117,13 +117,13 @@ impl TrailSource for OfPeers {
 
     fn verify(&self, state: State) -> io::Result<Vec<TrailChain>> {
         let anchors = anchors(&state);
-        // A long trail takes hours, and would keep every secret of this state in memory.
+        // Verifying a long trail takes hours, and holding the state would keep all of its secrets in memory.
         drop(state);
         self.trail.verify(&anchors).map_err(io::Error::other)
     }
 }
 
-/// Reports the end of this node's chain to the cluster every second, if there is news.
+/// Anchors the head of this node's hash chain in the replicated state once per second, if it has advanced.
 pub(crate) async fn keep_anchors(replica: Replica, trail: Arc<NodeTrail>) {
     let (mut anchored, mut failures) = (None, 0);
     loop {
@@ -150,11 +150,12 @@ pub(crate) async fn keep_anchors(replica: Replica, trail: Arc<NodeTrail>) {
     }
 }
 
-/// Copies the records of the other members, for as long as the node runs.
+/// Replicates the other members' audit records for as long as the node runs.
 pub(crate) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
-    // Nodes whose trails were changed after they had been copied. What is here of them is the proof.
+    // Nodes whose trails were modified after they were copied. The local copy is kept as evidence.
     let mut changed = BTreeSet::new();
-    // Members that gave their own records the last time. A third node would have to unpack them and pack them again.
+    // Members that served their own records in the last round. Fetching those through a third node would force it to
+    // unpack and repack them.
     let mut answering = BTreeSet::new();
     let (mut has_merged, mut failures) = (false, BTreeMap::new());
     loop {
@@ -180,7 +181,7 @@ pub(crate) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
                 }
             }
         }
-        // A chain only grows at its end, so the cluster's older records must come first.
+        // A hash chain is append-only, so the cluster's older records must be copied first.
         if !has_merged && reached && !is_behind && members.contains(&replica.id()) {
             Box::pin(rejoin::merge_all(&trail, &members)).await;
             has_merged = true;
@@ -208,7 +209,7 @@ async fn copy_from(
         let (taking, has_more) = (trail.clone(), Parcel::fill_an_answer(&parcels));
         match tokio::task::spawn_blocking(move || taking.take(&parcels)).await? {
             Ok(ticket) if has_more => ticket.durable().await?,
-            // A busy peer always has a few new records. They wait for the next turn, and come in one parcel then.
+            // A busy peer always has a few new records. Leave them for the next round, which fetches them in one batch.
             Ok(ticket) => return Ok(ticket.durable().await.map(|()| false)?),
             Err(unread) if !unread.is_proved() => return Err(unread.into()),
             Err(contradiction) => {

@@ -1,4 +1,4 @@
-//! Takes over the audit records that `--rejoin` has set aside and that the cluster lacks.
+//! Merges audit records that `--rejoin` set aside and that the cluster lacks.
 //!
 //! After a restore, a surviving disk holds the only copy of everything that was recorded after the last backup. This
 //! node adds those records to its trail, and the other members copy them from there.
@@ -17,7 +17,8 @@ use super::FOLDER;
 
 const ASIDE_PREFIX: &str = "aside-";
 
-/// Merges all former trails in the data directory, and logs whether each may be deleted. No other copy may run meanwhile.
+/// Merges all former trails in the data directory, and logs whether each may be deleted. Must not run concurrently with
+/// copying from peers.
 pub(super) async fn merge_all(trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>) {
     let Some(data_dir) = trail.dir().parent() else { return };
     let dirs = match former_trails(data_dir) {

@@ -1,32 +1,32 @@
-//! Attempts of operators to unseal a node: one at a time for each client, and one passphrase at a time.
+//! Admission control for unseal attempts: one per client, and one passphrase at a time.
 //!
-//! Every client with a certificate of the cluster may try, so no client's attempts may keep others from theirs. An
-//! attempt keeps running, and keeps the client's only place, after the client disconnects: otherwise a client could
-//! disconnect and guess again at once, at up to 1 GiB of memory each time. Passphrases take turns in the order in which
-//! they came, for the same reason. A passphrase is tried on the wrap of each passphrase, since nothing says which one
-//! it belongs to.
+//! Any client with a trusted certificate may try, so no client may be able to lock out the others. An attempt keeps
+//! running, and holds the client's only slot, after the client disconnects. Otherwise a client could disconnect and
+//! immediately guess again, costing up to 1 GiB of memory each time. For the same reason, passphrases are tried one at
+//! a time, in arrival order. Each is tried against every passphrase provider, since nothing identifies the one it
+//! belongs to.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use net::ClientIdentity;
 
-/// Clients that try at once.
+/// The maximum number of clients with an attempt in progress.
 const CLIENTS: usize = 64;
 
-/// The clients that have an attempt, and the turns of passphrases.
+/// Tracks the attempts in progress and serializes passphrase checks.
 #[derive(Default)]
 pub(super) struct Attempts {
     clients: Mutex<BTreeSet<ClientIdentity>>,
-    /// The lock serves its waiters in order.
+    /// This mutex is fair (FIFO).
     turn: tokio::sync::Mutex<()>,
 }
 
 impl Attempts {
-    /// Begins the attempt of a client, which ends when the answer is dropped.
+    /// Starts an attempt, which lasts until the returned guard is dropped.
     ///
     /// # Errors
-    /// When one of this client's is under way, or those of too many others.
+    /// Fails if this client already has an attempt in progress, or too many other clients do.
     pub(super) fn begin(self: &Arc<Self>, client: &ClientIdentity) -> Result<Attempt, String> {
         let mut clients = self.clients();
         if clients.contains(client) {
@@ -44,14 +44,14 @@ impl Attempts {
     }
 }
 
-/// An attempt that is under way.
+/// An attempt in progress. Dropping it frees the client's slot.
 pub(super) struct Attempt {
     attempts: Arc<Attempts>,
     client: ClientIdentity,
 }
 
 impl Attempt {
-    /// Waits until the passphrase may be tried; it may until the answer is dropped.
+    /// Waits for exclusive permission to try a passphrase, which lasts until the guard is dropped.
     pub(super) async fn turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.attempts.turn.lock().await
     }

@@ -1,15 +1,15 @@
-//! A bound on the log lines that clients can cause.
+//! Rate-limits the log lines that clients can trigger.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Lines within [`WINDOW`].
+/// The maximum number of lines per [`WINDOW`].
 const LINES: u32 = 20;
 const WINDOW: Duration = Duration::from_mins(1);
 
-/// The lines of the current window.
+/// A fixed-window rate limiter for log lines.
 #[derive(Default)]
 pub(super) struct LogLines {
     window: Mutex<Option<Window>>,
@@ -22,7 +22,8 @@ struct Window {
 }
 
 impl LogLines {
-    /// Returns whether another line may be written, and how many were left out since the last window.
+    /// Returns `Some` if another line may be logged. For the first line of a window, the value is the number of lines
+    /// suppressed in the previous one.
     pub(super) fn admit(&self) -> Option<u64> {
         let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
         let begun = Instant::now();

@@ -1,11 +1,12 @@
-//! A sealed node: it serves health, the status of its seal and its unsealing, and refuses everything else.
+//! The sealed mode of a node, which serves health checks, seal status and unseal requests, and rejects everything else.
 //!
-//! The node tries the providers of its configuration again and again, asks its peers if it may, and takes the
-//! credentials of operators. The first success counts. A node that an operator has sealed waits for an operator.
+//! The node repeatedly tries its configured providers, asks its peers if peer unseal is enabled, and accepts
+//! credentials from operators. The first success unseals it. A node that an operator has sealed does not unseal
+//! automatically.
 //!
-//! A sealed node cannot look up a client in the state. It knows root by the certificates that it wrote down while it
-//! could read the state (`root_certificates`). Other clients may see how many shares were given, and may give a
-//! passphrase or a share, which prove themselves.
+//! A sealed node cannot look up clients in the state. It recognizes root from the certificate list that it saved while
+//! unsealed. Other clients can see how many shares have been submitted, and can submit a passphrase or a share, since
+//! those are self-authenticating.
 
 mod attempts;
 mod log_limit;
@@ -51,9 +52,9 @@ use crate::listeners::{Port, client_limits, serve_on, serve_peers_on, stop_servi
 use crate::signals::Signals;
 use crate::tls::Tls;
 
-/// Pause between two attempts with what needs no operator.
+/// The interval between automatic unseal attempts.
 const ATTEMPT_EVERY: Duration = Duration::from_secs(2);
-/// Least time of an operator's failed attempt, so that guessing is slow.
+/// The minimum duration of a failed unseal request, to slow down guessing.
 const FAILED_ATTEMPT: Duration = Duration::from_secs(1);
 
 const SEALED: &str = "The node is sealed.";
@@ -61,10 +62,10 @@ const BY_AN_OPERATOR: &str = "an operator has sealed the node";
 const NO_PEER: &str =
     "no peer is known yet: unseal the node once by hand, and it asks its peers from the next start on";
 
-/// Opens the barrier with the providers of the configuration.
+/// Tries to unseal with the configured providers. The inner error explains why the node stays sealed.
 ///
 /// # Errors
-/// A keyring that cannot be used, which ends the node.
+/// The outer error is fatal: the keyring is unusable, or a key file is not private.
 pub(crate) async fn first_attempt(config: &Arc<Config>) -> anyhow::Result<Result<Barrier, String>> {
     let replaces = keyring::peers_should_replace(&config.keys);
     if replaces.is_none() {
@@ -80,10 +81,7 @@ pub(crate) async fn first_attempt(config: &Arc<Config>) -> anyhow::Result<Result
     Ok(unattended(config).await)
 }
 
-/// Refuses a keyring that is older than the data, unless the peers have a newer one to give.
-///
-/// # Errors
-/// With the file that has to be copied; also a keyring that cannot be used.
+/// Rejects a keyring that is unusable or older than the data, unless the peers can supply a newer one.
 pub(crate) fn keyring_must_fit(config: &Config) -> anyhow::Result<()> {
     if keyring::peers_should_replace(&config.keys).is_some() {
         return Ok(());
@@ -92,17 +90,13 @@ pub(crate) fn keyring_must_fit(config: &Config) -> anyhow::Result<()> {
     term_usage::must_have_terms(&config.node.data_dir, &config.keys.keyring, newest_term)
 }
 
-/// Returns whether only an operator can open the keyring. Such a node is sealed at each start, and nothing is wrong
-/// with it.
-///
-/// # Errors
-/// A keyring that cannot be used.
+/// Returns whether only an operator can unseal the keyring. Such a node is expected to start sealed.
 pub(crate) fn needs_an_operator(config: &Config) -> anyhow::Result<bool> {
     let keyring = keyring(config)?;
     Ok(keyring.providers().all(|name| name.kind.is_attended()) && !keyring::marker(&config.node.data_dir).exists())
 }
 
-/// The keyring file, which must be this cluster's.
+/// Loads the keyring file and checks that it belongs to this cluster.
 pub(crate) fn keyring(config: &Config) -> anyhow::Result<Keyring> {
     use anyhow::Context;
     let keyring = Keyring::load(&config.keys.keyring).context("the node cannot be unsealed")?;
@@ -116,10 +110,7 @@ pub(crate) fn keyring(config: &Config) -> anyhow::Result<Keyring> {
     Ok(keyring)
 }
 
-/// Serves as a sealed node until it is unsealed; `None` when a signal ends it before.
-///
-/// # Errors
-/// When the ports cannot be served.
+/// Serves in sealed mode until the node is unsealed. Returns `None` if a termination signal arrives first.
 pub(crate) async fn wait(
     config: &Arc<Config>,
     tls: &Tls,
@@ -157,7 +148,7 @@ pub(crate) async fn wait(
     Ok(barrier)
 }
 
-/// Tries what needs no operator until it succeeds.
+/// Retries automatic unsealing until it succeeds.
 async fn by_itself(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
     let config = &node.config;
     loop {
@@ -173,7 +164,7 @@ async fn by_itself(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
                 }
                 attempt => attempt,
             },
-            // A provider at hand may well open the old keyring, but then not the data that the node has written since.
+            // Ask the peers first: a local provider might unseal the stale keyring, but that cannot decrypt newer data.
             Some(why) => match from_peers(config, dialer).await {
                 Err(from_peers) => {
                     let attempt = unattended(config).await;
@@ -183,7 +174,7 @@ async fn by_itself(node: &SealedNode, dialer: &PeerDialer) -> Barrier {
             },
         };
         match attempt {
-            // An operator may have sealed it meanwhile.
+            // An operator may have sealed the node in the meantime.
             Ok(_) if keyring::marker(&config.node.data_dir).exists() => {}
             Ok(barrier) => return barrier,
             Err(why) => node.say(why),
@@ -198,7 +189,7 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
         let at_hand = AtHand::unattended(&config.keys);
         match keyring.unseal(&at_hand.refs()) {
             Ok(unsealed) => {
-                // The keyring opens, but not by every provider that was meant to open it.
+                // Unsealing succeeded, but some configured providers may have failed.
                 let failed = unsealed.failures.iter().map(key_service::ProviderFailure::with_causes);
                 for failure in failed.chain(at_hand.failures) {
                     tracing::warn!(failure, opened_by = %unsealed.opened_by, "a provider of the root key has failed");
@@ -215,7 +206,7 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
     opened.await.map_err(|error| error.to_string())?
 }
 
-/// The advice on a keyring that is not the one that the node had last.
+/// Returns the advice for a keyring that is not the one that the node last wrote.
 fn put_back(keyring: &Path) -> String {
     let keyring = keyring.display();
     format!(
@@ -236,15 +227,15 @@ async fn from_peers(config: &Config, dialer: &PeerDialer) -> Result<Barrier, Str
     Ok(barrier)
 }
 
-/// The state that the handlers share.
+/// The state shared by the request handlers.
 struct SealedNode {
     config: Arc<Config>,
-    /// The reason why the node is sealed, for its status.
+    /// Why the node is sealed, as shown in its status.
     why: Mutex<String>,
     attempts: Arc<Attempts>,
-    /// Shares that were given so far, each found right.
+    /// The verified shares submitted so far.
     shares: Mutex<Shares>,
-    /// Lines on clients that were refused.
+    /// Limits the log lines about rejected clients.
     refusals: LogLines,
     opened: mpsc::Sender<Barrier>,
 }
@@ -258,7 +249,7 @@ impl SealedNode {
         }
     }
 
-    /// All of it for root, and for others how the shares stand.
+    /// Returns the full seal status to root, and only the share progress to other clients.
     fn status(&self, client: &ClientIdentity, sealed: bool) -> pb::SealStatusResponse {
         let (given, needed) = lock(&self.shares).count();
         let (shares_given, shares_needed) = (u32::try_from(given).unwrap_or(u32::MAX), needed.into());
@@ -288,7 +279,7 @@ impl SealedNode {
         }
     }
 
-    /// The client ports of the members that the node has known last.
+    /// Returns the client addresses of the last known members.
     fn members(&self) -> Vec<pb::ClientPort> {
         let known = known_peers::read(&self.config.node.data_dir, &self.config.peer.dial);
         known.clients.into_iter().map(|(id, address)| pb::ClientPort { id: id.0, address }).collect()
@@ -302,14 +293,14 @@ impl SealedNode {
         })
     }
 
-    /// Takes an operator's credential, and returns whether the node is open now. A failure takes its time.
+    /// Processes an operator's credential and returns whether the node is now unsealed. Failures are delayed.
     async fn take(&self, attempt: Attempt, credential: Option<pb::credential::Credential>) -> Result<bool, String> {
         let begun = Instant::now();
         let tried = self.tried(&attempt, credential).await;
         let taken = tried.and_then(|barrier| match barrier {
             Some(barrier) => {
                 self.unmark()?;
-                // A second one has come too late, which is as good.
+                // If the channel is full, another attempt has already succeeded.
                 let _already = self.opened.try_send(barrier);
                 Ok(true)
             }
@@ -344,10 +335,12 @@ impl SealedNode {
         }
     }
 
-    /// Takes a share. Once there are enough, returns all of them; they are kept no longer, whatever becomes of them.
+    /// Adds a share. Once its set reaches the threshold, removes and returns the set's shares, whether or not they go
+    /// on to unseal the node.
     ///
     /// # Correctness
-    /// A share that was not dealt takes no place: who has none can neither use up nor block those of others.
+    /// Shares are verified before they are stored, so a client without a genuine share can neither consume nor block
+    /// the shares of others.
     fn take_share(&self, text: &str) -> Result<Option<Vec<Share>>, String> {
         let share = Share::parse(text).map_err(|error| format!("the share {error}"))?;
         let keyring = keyring(&self.config).map_err(|error| format!("{error:#}"))?;
@@ -377,7 +370,7 @@ impl SealedNode {
         opened.await.map_err(|error| error.to_string())?
     }
 
-    /// From here on the node may be unsealed by itself again.
+    /// Removes the seal marker, which re-enables automatic unsealing.
     fn unmark(&self) -> Result<(), String> {
         let marker = keyring::marker(&self.config.node.data_dir);
         if !marker.exists() {
@@ -387,7 +380,7 @@ impl SealedNode {
     }
 }
 
-/// A provider, on the wire.
+/// Converts a provider to its protobuf form.
 fn provider(ProviderFacts { id, shares, added }: ProviderFacts) -> pb::Provider {
     let kind = match id.kind {
         ProviderKind::Keyfile => pb::ProviderKind::Keyfile,
@@ -413,8 +406,8 @@ fn sealed<T>() -> Result<T, Status> {
     Err(failed(&ApiError::new(ErrorCode::ServiceUnavailable, SEALED)))
 }
 
-/// Refuses clients without a certificate of the cluster. Every other client may ask, and give a credential: only the
-/// credential counts.
+/// Rejects clients without a trusted certificate. Any other client may query the status and submit a credential, which
+/// is its own authorization.
 fn must_be_known<T>(request: &tonic::Request<T>) -> Result<&ClientIdentity, Status> {
     let connection = request.extensions().get::<ConnectionInfo>();
     let client = connection.and_then(|connection| connection.client_identity.as_ref());
@@ -438,14 +431,14 @@ impl Seal for Front {
         let client = must_be_known(&request)?.clone();
         let credential = request.into_inner().credential;
         let credential = credential.and_then(|mut message| message.credential.take());
-        // An attempt without a credential uses the node's own keyfile or token. That could go against an operator who
-        // has sealed the node.
+        // An attempt without a credential uses the node's own keyfile or token, which could override an operator's
+        // decision to seal the node.
         if credential.is_none() && !self.0.is_root(&client) {
             return Err(self.0.only_root(&client, "without a passphrase or shares, only root may unseal a node"));
         }
         let refused = |why: String| failed(&ApiError::new(ErrorCode::InvalidRequest, why));
         let attempt = self.0.attempts.begin(&client).map_err(refused)?;
-        // The client may disconnect. Its attempt goes on, keeps its place, and takes its time.
+        // Spawned so that the attempt keeps its slot and its failure delay even if the client disconnects.
         let node = self.0.clone();
         let taken = tokio::spawn(async move { node.take(attempt, credential).await }).await;
         match taken.map_err(|error| error.to_string()).flatten() {
@@ -462,7 +455,7 @@ impl Seal for Front {
         }
     }
 
-    /// Marks the node as sealed by an operator; it is sealed already.
+    /// Marks the already sealed node as sealed by an operator.
     async fn seal(&self, request: tonic::Request<pb::SealRequest>) -> Result<Response<pb::SealResponse>, Status> {
         let client = must_be_known(&request)?.clone();
         if !self.0.is_root(&client) {
@@ -531,7 +524,7 @@ mod tests {
     }
 
     impl World {
-        /// A node that is sealed, with a keyring of that provider.
+        /// Creates a sealed node whose keyring uses `provider`.
         fn of(provider: &dyn RootKeyProvider) -> Self {
             let dir = tempfile::tempdir().unwrap();
             let config = Arc::new(example_in(dir.path()));
@@ -563,7 +556,7 @@ mod tests {
             self.front.unseal(request).await.map(Response::into_inner)
         }
 
-        /// Begins an attempt, and goes away.
+        /// Starts an unseal attempt and disconnects.
         async fn unseal_and_leave(&self, client: &ClientIdentity, credential: Option<pb::credential::Credential>) {
             let (front, request) = (Front(self.front.0.clone()), by(client, asked(credential)));
             let left = tokio::spawn(async move { front.unseal(request).await });
@@ -618,9 +611,9 @@ mod tests {
         while attempts.begin(&nobody()).is_err() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        // Virtual time, which stands still while the passphrase is tried.
+        // The clock is virtual and does not advance while the passphrase is being tried.
         assert!(begun.elapsed() >= FAILED_ATTEMPT, "{:?}", begun.elapsed());
-        // Another client is not held up by it.
+        // Other clients are not blocked.
         let opened = world.unseal(&world.root(), passphrase(PASSPHRASE)).await.unwrap();
         assert!(!opened.sealed && world.opened.try_recv().is_ok());
     }
@@ -677,7 +670,7 @@ mod tests {
         assert_eq!(sealed.nodes, [pb::NodeSealed { id: 1, error: String::new() }]);
         assert!(marker.exists());
         assert_eq!(status(&world.root()).await.why, BY_AN_OPERATOR);
-        // The operator's word ends with the operator's passphrase.
+        // Unsealing with the passphrase clears the operator's seal.
         world.unseal(&nobody(), passphrase(PASSPHRASE)).await.unwrap();
         assert!(!marker.exists());
     }

@@ -1,24 +1,25 @@
-//! The shares that a sealed node was given, until there are enough of one set.
+//! Collects unseal shares on a sealed node until one set reaches its threshold.
 //!
-//! Each share is checked by itself, so no client can hold up or use up the shares that others give.
+//! Each share is verified individually, so no client can block or consume the shares that others submit.
 
 use key_service::{Keyring, ProviderKind, Share, ShareSet};
 
-/// The shares, by their sets. Each was held against the keyring before it came here.
+/// The submitted shares, grouped by set. Each has already been verified against the keyring.
 #[derive(Default)]
 pub(super) struct Shares {
-    /// None is empty; the one that was given to last is at the end.
+    /// No set is empty, and the most recently updated one is last.
     sets: Vec<Vec<Share>>,
 }
 
 impl Shares {
-    /// Keeps a share, and gives those of its set back once there are enough. Shares of other sets stay as they are.
+    /// Adds a share. Once its set reaches the threshold, removes and returns that set's shares. Other sets are
+    /// unaffected.
     ///
     /// # Errors
-    /// When it was given already.
+    /// Fails if the share has already been submitted.
     pub(super) fn take(&mut self, share: Share, keyring: &Keyring) -> Result<Option<Vec<Share>>, String> {
-        // A node may be sealed for long, and its keyring may come from a peer meanwhile. The keyring's sets bound the
-        // shares that are kept.
+        // A peer may replace the keyring while the node is sealed. Dropping sets that are no longer in the keyring
+        // bounds the number of stored shares.
         let dealt = keyring.providers().filter(|name| name.kind == ProviderKind::Shamir);
         let dealt: Vec<ShareSet> = dealt.filter_map(|name| ShareSet::of_provider_id(&name.id)).collect();
         self.sets.retain(|shares| shares.iter().all(|share| dealt.contains(&share.set())));
@@ -37,7 +38,7 @@ impl Shares {
         if is_known { Err(format!("share {index} was given already")) } else { Ok(None) }
     }
 
-    /// The shares given of the set that was given to last, and the shares that it needs; zeros where there is none.
+    /// Returns the share count and threshold of the most recently updated set, or zeros if there is none.
     pub(super) fn count(&self) -> (usize, u8) {
         let last = self.sets.last();
         last.and_then(|shares| Some((shares.len(), shares.first()?.threshold()))).unwrap_or_default()
@@ -66,7 +67,7 @@ mod tests {
         assert_eq!(take(&of_first[1], &keyring), (Ok(None), (2, 3)));
         assert_eq!(take(&of_first[1], &keyring), (Err("share 2 was given already".to_owned()), (2, 3)));
         assert_eq!(take(&of_first[4], &keyring), (Ok(Some(3)), (1, 2)));
-        // A keyring that knows the other set no more takes its shares along.
+        // Shares are dropped when their set is no longer in the keyring.
         let (only_first, _) = Keyring::create(ClusterId([7; 16]), &[&first], now).unwrap();
         assert_eq!(take(&of_first[0], &only_first), (Ok(None), (1, 3)));
         assert_eq!(take(&of_second[1], &keyring), (Ok(None), (1, 2)));

@@ -1,10 +1,10 @@
 //! Loads and validates everything that a node needs from its configuration, before it binds or writes anything.
 //!
-//! A start and `server --check` both begin with [`Prepared::load`], and a start takes its settings only from the
-//! result. A new setting that can fail belongs here, so that the check cannot miss it.
+//! Startup and `server --check` both begin with [`Prepared::load`], and startup takes its settings only from the
+//! result. Any new setting that can fail belongs here, so that the check cannot miss it.
 //!
 //! There are three severities. An *error* fails both. A *warning* fails neither. A *defect* is a setting that can never
-//! work but that the node can serve without: it fails the check, while a start logs it and continues, so that an
+//! work but that the node can serve without: it fails the check, while startup logs it and continues, so that an
 //! upgrade or a reboot does not turn a broken sink into an outage.
 
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use crate::options::Options;
 use crate::seal::sealed;
 use crate::tls::renewal::Keeper;
 
-/// A validated configuration, with the contents of the files that it names.
+/// A validated configuration, with the contents of the files that it references.
 pub(crate) struct Prepared {
     pub(crate) config: Arc<Config>,
     pub(crate) keeper: Keeper,
@@ -30,23 +30,21 @@ pub(crate) struct Prepared {
     pub(crate) warnings: Vec<String>,
 }
 
-/// The settings of the parts that start once the node is unsealed.
+/// Settings for the components that start once the node is unsealed.
 pub(crate) struct Services {
     pub(crate) sinks: Sinks,
     pub(crate) key_sources: Destinations,
     pub(crate) rotation: RotationSettings,
     pub(crate) monitoring: Monitoring,
-    /// Ports of this node that the membership does not list.
+    /// This node's ports that do not appear in the cluster membership.
     pub(crate) other_ports: Vec<u16>,
 }
 
 impl Prepared {
-    /// # Errors
-    /// The first reason why the node cannot start.
     pub(crate) fn load(config: Config, args: &Options) -> anyhow::Result<Self> {
         let warnings = preflight::look(&config, args)?;
         let mut defects = Vec::new();
-        // A node that rejoins sets its data aside.
+        // A rejoining node moves its old data aside, so that data need not be valid.
         if !args.rejoin {
             let (node, cluster) = (&config.node, config.cluster.id);
             consensus::check_data_dir(&node.data_dir, cluster, node.id, args.levels)
@@ -88,7 +86,7 @@ impl Services {
     }
 }
 
-/// Finds addresses that nobody can connect to.
+/// Finds malformed advertised and dial addresses.
 fn address_defects(config: &Config) -> impl Iterator<Item = anyhow::Error> {
     let advertised = [("[client] advertise", &config.client.advertise), ("[peer] advertise", &config.peer.advertise)];
     let dialed = config.peer.dial.values().map(|address| ("[peer.dial]", address));
@@ -117,7 +115,7 @@ fn validate_mail(server: &MailServer) -> Vec<anyhow::Result<()>> {
     std::iter::once(address()).chain(password).chain(domains).collect()
 }
 
-/// Checks that an entry of `allow_domains` can equal the domain of an e-mail address.
+/// Checks that an `allow_domains` entry can match the domain of an email address.
 fn validate_domain(domain: &str) -> anyhow::Result<()> {
     let is_address_literal = domain.starts_with('[') && domain.ends_with(']');
     let advice = if domain.contains('@') {
@@ -132,7 +130,7 @@ fn validate_domain(domain: &str) -> anyhow::Result<()> {
     Err(anyhow!("allow_domains: {domain:?} can never match: {advice}"))
 }
 
-/// Returns true for a host name or an IP address.
+/// Returns whether `host` is a host name or an IP address.
 fn is_host(host: &str) -> bool {
     let is_label = |label: &str| !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || "-_".contains(c));
     let without_zone = host.split_once('%').map_or(host, |(address, _)| address);

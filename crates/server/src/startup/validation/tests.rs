@@ -14,7 +14,7 @@ const SMTP: &str = "[notify.smtp]\naddress = 'mail.example.com:587'\nfrom = 'a@e
 const SYSLOG: &str = "[audit.syslog]\naddress = 'siem.example.com:6514'\nca = 'DIR/ca.pem'\n";
 const HTTPS: &str = "[audit.https]\nurl = 'https://siem.example.com/'\nca = 'DIR/ca.pem'\n";
 
-/// Creates the files that the test cases name.
+/// Creates the files that the test cases reference.
 fn files() -> TempDir {
     let (dir, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
     let ca = CertificateAuthority::create("receiver", now).unwrap();

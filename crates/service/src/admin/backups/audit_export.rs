@@ -1,7 +1,7 @@
-//! Copies the audit trail to the destination of the backup schedule. The files are defined in [`audit::backup`].
+//! Copies the audit trail to the backup schedule's destination.
 //!
-//! The leader has the records of all nodes. It continues the series of the newest manifest, and starts a new series if
-//! that manifest cannot be decrypted or one of its segments is gone.
+//! The leader has the audit records of all nodes. It continues the series of the newest manifest, and starts a new
+//! series if that manifest cannot be decrypted or one of its segments is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,36 +11,37 @@ use audit::backup::{Export, ExportSource, MAX_FILE_BYTES, ManifestName, Position
 use key_service::Barrier;
 use types::Timestamp;
 
-/// Damaged parts of the trail that a failure names.
+/// Maximum number of damaged parts of the trail listed in a failure message.
 const MAX_REPORTED_FAULTS: usize = 3;
 
-/// One copy of the trail.
+/// Parameters for one copy of the audit trail.
 pub(super) struct Request<'a> {
     pub(super) place: &'a Place,
     pub(super) trail: &'a dyn Trail,
-    /// The barrier terms of the accompanying backup.
+    /// The barrier key terms of the accompanying backup.
     pub(super) barrier: &'a Barrier,
     pub(super) position: Position,
-    /// The time that a quorum agrees on. No record expires without it.
+    /// The time that a quorum agrees on. If `None`, no audit records expire.
     pub(super) agreed_time: Option<Timestamp>,
-    /// The log index of the oldest backup that is kept, if it is known.
+    /// The log index of the oldest retained backup, if known.
     pub(super) oldest_backup: Option<u64>,
 }
 
-/// The leader's progress. It saves a download, resumes a failed copy, and outlives the retirement of a barrier term.
+/// The leader's in-memory copy progress. It avoids downloading the manifest, resumes a failed copy, and survives the
+/// retirement of a barrier key term.
 #[derive(Debug, Default)]
 pub(super) struct AuditCopier {
-    /// The series, with the manifest that was the newest in the destination when it was last changed.
+    /// The current series, and the newest manifest in the destination at the time the series last changed.
     current: Option<(Option<ManifestName>, Series)>,
-    /// Parts of the trail that were skipped. A later copy does not come across them again.
+    /// Damaged parts of the trail that were skipped. Later copies do not encounter them again.
     faults: BTreeSet<String>,
 }
 
 impl AuditCopier {
-    /// Stores the new records and a manifest, and then deletes obsolete files.
+    /// Uploads new audit records and a manifest, then deletes obsolete files.
     ///
     /// # Errors
-    /// The reason why records were not copied, or why old files remain.
+    /// Returns why records were not copied, or why obsolete files remain.
     pub(super) async fn copy(&mut self, request: Request<'_>) -> Result<(), String> {
         let Request { place, trail, barrier, position, agreed_time, oldest_backup } = request;
         let source = trail.export().await.map_err(|reason| format!("the leader cannot read it: {reason}"))?;
@@ -103,7 +104,7 @@ fn can_continue(series: &Series, files: &BTreeMap<String, u64>, source: &ExportS
     lost.is_none() && !source.is_outgrown_by(series)
 }
 
-/// Stores segments until the rest fits into the manifest. The export is also returned after a failure.
+/// Uploads segments until the remaining records fit in the manifest. Returns the export even after a failure.
 async fn store_segments(place: &Place, mut export: Export) -> Result<(Export, Result<(), String>), String> {
     loop {
         let read = tasks::blocking(move || {
@@ -128,7 +129,7 @@ async fn delete(place: &Place, names: Vec<String>) -> Result<(), String> {
     for name in names {
         match place.delete_audit_file(&name).await {
             Ok(()) => {}
-            // A manifest that remains needs its segments, and later files are locked for longer.
+            // A remaining manifest still needs its segments, and newer files are locked for even longer.
             Err(error) if error.is_locked() => {
                 tracing::info!(name, "obsolete audit files remain: the store does not allow their deletion");
                 break;
@@ -153,7 +154,7 @@ mod tests {
     use super::*;
 
     const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
-    /// Records of 1 KiB of noise that fill a segment.
+    /// Number of incompressible 1 KiB records that fill a segment.
     const BATCH: u64 = 400;
 
     struct Leader {

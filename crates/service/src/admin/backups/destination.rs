@@ -1,4 +1,4 @@
-//! The place of a schedule, as this node reaches it.
+//! Connects this node to the backup schedule's destination.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,7 +16,7 @@ use crate::pipeline::caller::Caller;
 use crate::pipeline::vault::SecretValue;
 use crate::secrets;
 
-/// The access key for a store in a secret, by any of the names that AWS's tools give its parts.
+/// Object store credentials, as stored in a secret. Accepts the field names of AWS's various tools.
 #[derive(Deserialize)]
 struct AccessKey {
     #[serde(alias = "AccessKeyId", alias = "accessKeyId", alias = "aws_access_key_id")]
@@ -27,10 +27,10 @@ struct AccessKey {
     session_token: Option<String>,
 }
 
-/// The place that the terms name.
+/// Opens the destination of a schedule.
 ///
 /// # Errors
-/// The reason why it cannot be used, which quotes nothing of the credentials.
+/// Returns why it cannot be used. The message never includes credentials.
 pub(super) async fn of(pipeline: &Pipeline<Replica>, terms: &BackupTerms) -> Result<Place, String> {
     if !Place::is_bucket(&terms.to) {
         return Ok(Place::Directory(terms.to.as_ref().into()));
@@ -48,7 +48,7 @@ pub(super) async fn of(pipeline: &Pipeline<Replica>, terms: &BackupTerms) -> Res
     bucket.map(|bucket| Place::Bucket(Arc::new(bucket))).map_err(|error| error.with_causes())
 }
 
-/// Returns the reason why a listing of the place may miss backups that survive as old object versions.
+/// Returns why a listing of the destination may miss backups that survive as old object versions.
 pub(super) async fn unlisted_versions(place: &Place) -> Result<Option<&'static str>, PlaceError> {
     match place {
         Place::Bucket(bucket) => bucket.unlisted_versions().await,
@@ -56,7 +56,7 @@ pub(super) async fn unlisted_versions(place: &Place) -> Result<Option<&'static s
     }
 }
 
-/// Reads the credentials in the name of the cluster. Their owner had the schedule's author use them.
+/// Reads the credentials as the system principal. The schedule's author was authorized to read them.
 async fn credentials(pipeline: &Pipeline<Replica>, arn: &SecretArn) -> Result<Credentials, String> {
     let published = pipeline.replicated.read_barrier(Instant::now() + limits::REQUEST_DEADLINE).await;
     let published = published.map_err(|error| error.to_string())?;

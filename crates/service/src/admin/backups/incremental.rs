@@ -1,7 +1,8 @@
-//! The choice between a full backup and an increment.
+//! Chooses between a full and an incremental backup.
 //!
-//! A schedule with times of day and an interval has full backups at those times, and increments between them. Only the
-//! leader's memory has the last full backup, so each new leader begins with one.
+//! A schedule with both a cron expression and an interval takes full backups at the cron times and incremental backups
+//! in between. The last full backup is tracked only in the leader's memory, so every new leader starts with a full
+//! backup.
 
 use std::time::Duration;
 
@@ -12,28 +13,31 @@ use types::{NodeId, Timestamp};
 
 use super::schedule::Times;
 
-/// Time for which a node remembers a full backup beyond two intervals: for the backup itself, and for a late leader.
+/// How long beyond two intervals a node remembers a full backup. Allows for the backup's own duration and for a late
+/// leader.
 const GRACE: Duration = Duration::from_mins(10);
 
-/// The full backup that increments are made to.
+/// The full backup that incremental backups are based on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LastFull {
     name: BackupName,
     maker: NodeId,
     at: Timestamp,
     bytes: u64,
-    /// [`BackupSchedule::since`] of its schedule.
+    /// The [`BackupSchedule::since`] of the schedule that created it.
     schedule: u64,
 }
 
 impl LastFull {
-    /// Tells whether a file in the place is this backup, and whole.
+    /// Returns whether `found` is a complete copy of this backup.
     pub(super) fn is(&self, found: &Found) -> bool {
         found.name == self.name && found.is_whole
     }
 
-    /// The full backup that counts once another backup was stored. There is none after an increment of more than half
-    /// its size: further ones would save little, and the node that makes them holds all those changes in memory.
+    /// Returns the base for the next incremental backup after `stored`.
+    ///
+    /// Returns `None` after an incremental backup of more than half the base's size: further ones would save little,
+    /// and the node that creates them holds all those changes in memory.
     pub(super) fn after(
         before: Option<Self>,
         stored: &Stored,
@@ -49,7 +53,7 @@ impl LastFull {
     }
 }
 
-/// The part of the next backup in its series.
+/// Decides whether the next backup is full or incremental, and how long its base must be remembered.
 pub(super) fn series(schedule: &BackupSchedule, full: Option<&LastFull>, now: Timestamp) -> Series {
     let Ok(times) = Times::of(&schedule.terms) else { return Series::default() };
     let Some(every) = times.of_increments() else { return Series::default() };

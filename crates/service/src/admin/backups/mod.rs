@@ -1,14 +1,10 @@
-//! Backups of the cluster: `conclave:*` actions like the rest of administration, and the schedule by which the cluster
-//! makes them itself.
+//! Cluster backups: the `conclave:*` backup operations and the backup schedule.
 //!
-//! ```text
-//! CreateBackup      a stream of pieces, for whoever may take everything away, encrypted
-//! scheduler         the leader's loop: make one, read it back, let old ones go, note it in the state
-//!  |- audit_export  the incremental copy of the audit trail
-//!  |- schedule      the moments at which backups are wanted
-//!  `- destination   the directory or the bucket, with the credentials of a secret
-//! recover           one secret of a backup, as a new version
-//! ```
+//! * CreateBackup streams an encrypted backup of the entire state to an authorized caller.
+//! * On a schedule, the leader creates a backup in a directory or S3 bucket, verifies it, deletes expired backups and
+//!   records the result in the state. It also copies the audit trail incrementally. Bucket credentials come from a
+//!   secret.
+//! * RecoverSecret restores one secret from a backup as a new version.
 
 mod audit_export;
 mod destination;
@@ -51,21 +47,21 @@ use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write, deadline};
 use crate::rotation::rotators::may_read;
 use crate::service::Service;
 
-/// Bounds of the time between two backups.
+/// Allowed backup intervals.
 const EVERY_SECONDS: std::ops::RangeInclusive<u64> = 60..=30 * 24 * 60 * 60;
-/// Bounds of the time for which backups are kept.
+/// Allowed retention periods.
 const KEEP_SECONDS: std::ops::RangeInclusive<u64> = 60 * 60..=10 * 365 * 24 * 60 * 60;
-/// Characters of a directory, an address or a URL.
+/// Maximum length of a destination path, address or URL.
 const PLACE_CHARS: usize = 1_024;
-/// Bytes of the authorities of a store.
+/// Maximum size of an object store's CA bundle.
 const AUTHORITIES_BYTES: usize = 64 << 10;
 const NOT_READABLE: &str = "This is not the beginning of a backup";
 
-/// A backup on its way to a client.
+/// A backup that is being streamed to a client.
 pub struct BackupPieces {
-    /// Number of the secrets in it.
+    /// Number of secrets in the backup.
     pub secrets: u64,
-    /// The pieces. The backup is whole if they end without an error.
+    /// The backup is complete if the stream ends without an error.
     pub pieces: BoxStream<'static, Result<Bytes, ApiError>>,
 }
 
@@ -75,12 +71,12 @@ impl std::fmt::Debug for BackupPieces {
     }
 }
 
-/// Concurrent searches of backups: one for each principal, since a search reads as fast as it can.
+/// Limits on concurrent backup searches: one per principal, since a search reads as fast as it can.
 const BACKUP_SEARCHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 50, waiters: 0 };
 
 /// The runtime state of backups.
 pub(crate) struct BackupState {
-    /// The stores that scheduled backups may go to, once the node makes them.
+    /// Egress rules for backup destinations. Set when the backup scheduler starts.
     reach: OnceLock<Arc<Reach>>,
     /// Keyed by principal, because only one account may read backups.
     pub(crate) searches: FairPool<Option<String>>,
@@ -93,10 +89,10 @@ impl Default for BackupState {
 }
 
 impl Service {
-    /// Begins a backup that has everything acknowledged before this call.
+    /// Starts a backup that includes every write acknowledged before this call.
     ///
     /// # Errors
-    /// Errors of authentication and authorization; ServiceUnavailable without a quorum, and while others are made.
+    /// Authentication and authorization errors; ServiceUnavailable without a quorum or while other backups are running.
     pub async fn create_backup(&self, caller: Caller) -> Result<BackupPieces, ApiError> {
         let mut record = self.pipeline.open_record(Action::CreateBackup, &caller).for_administration();
         let begun = self.begin_backup(&caller, &mut record).await;
@@ -118,8 +114,8 @@ impl Service {
         Ok(BackupPieces { secrets, pieces: backup.into_pieces().map(move |piece| piece.map_err(failed)).boxed() })
     }
 
-    /// Has this node make the scheduled backups whenever it leads, for as long as the service is there. `ports` are
-    /// those of the node that are not in its membership.
+    /// Spawns the task that runs scheduled backups whenever this node leads, until the service is dropped. `ports`
+    /// lists the node's ports that are not part of its membership entry.
     pub fn keep_backups(&self, ports: Vec<u16>) {
         self.pipeline
             .extension::<BackupState>()
@@ -128,26 +124,25 @@ impl Service {
         tasks::spawn(scheduler::run(Arc::downgrade(&self.pipeline)));
     }
 
-    /// The scheduled backups, as this node's state has them.
+    /// Returns the status of scheduled backups from this node's local state.
     pub fn backup_status(&self) -> Option<BackupStatus> {
         status(&self.replica().local_state().state, self.pipeline.clock.now())
     }
 }
 
-/// The scheduled backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupStatus {
-    /// The last one that was made and read back.
+    /// The last backup that was stored and verified.
     pub last: Option<MadeBackup>,
-    /// The reason why the last attempt has failed, if it has.
+    /// Why the last attempt failed, if it did.
     pub failure: Option<Arc<str>>,
-    /// True if two backups that were due are missing.
+    /// True if two consecutive scheduled backups were missed.
     pub overdue: bool,
-    /// Number of those that are kept.
+    /// Number of retained backups.
     pub kept: u64,
 }
 
-/// The status of the schedule in a state; `None` without one.
+/// Returns the status of scheduled backups, or `None` if there is no schedule.
 pub(crate) fn status(state: &State, now: Timestamp) -> Option<BackupStatus> {
     let (schedule, progress) = (state.backup_schedule()?, state.backup_progress());
     Some(BackupStatus {
@@ -158,41 +153,36 @@ pub(crate) fn status(state: &State, now: Timestamp) -> Option<BackupStatus> {
     })
 }
 
-/// Number of the backups that are kept.
+/// Returns the number of retained backups.
 pub(crate) fn kept_backups(progress: Option<&BackupProgress>) -> u64 {
     progress.map_or(0, |progress| progress.kept.iter().map(|kept| kept.count).sum())
 }
 
-/// DescribeBackups' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribeBackupsOutput {
-    /// The schedule.
     pub schedule: Option<Arc<BackupSchedule>>,
-    /// The last backup, and the last failure.
     pub status: Option<BackupStatus>,
-    /// The backups that are kept, by what opens them.
+    /// The retained backups, grouped by the unseal providers that decrypt them.
     pub kept: Vec<KeptBackups>,
 }
 
-/// ListBackups' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListBackupsOutput {
-    /// The backups of this cluster, in the order of its history.
+    /// This cluster's backups, oldest first.
     pub backups: Vec<Found>,
     /// Unreadable files, which may be backups of this cluster.
     pub problems: Vec<Problem>,
-    /// The reason why old object versions in the bucket may hold further backups.
+    /// If set, explains why old object versions in the bucket may hold further backups.
     pub unlisted_versions: Option<&'static str>,
 }
 
-/// RewrapBackup's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RewrapBackupOutput {
-    /// The keyring of the cluster, with its own wraps.
+    /// The cluster's current keyring, wrapped by its current unseal providers.
     pub keyring: Vec<u8>,
 }
 
-/// Terms, backups and files, as answers have them.
+/// Wire representations of the schedule and its backups.
 struct Terms<'a>(&'a BackupTerms);
 struct Made<'a>(&'a MadeBackup);
 struct Listed<'a>(Result<&'a Found, &'a Problem>);
@@ -249,7 +239,7 @@ answers! {
 }
 
 use_case! {
-    /// Shows the schedule.
+    /// Returns the backup schedule and its status.
     DescribeBackups(DescribeBackupsInput => OfCluster) -> DescribeBackupsOutput = |_, _| Ok(OfCluster);
 }
 
@@ -264,7 +254,7 @@ impl Read for DescribeBackups {
 }
 
 use_case! {
-    /// Lists the backups where the schedule puts them.
+    /// Lists the backups in the schedule's destination.
     ListBackups(ListBackupsInput => OfCluster) -> ListBackupsOutput = |_, _| Ok(OfCluster), action = DescribeBackups;
 }
 
@@ -287,14 +277,14 @@ impl Administration for ListBackups {
     }
 }
 
-/// RewrapBackup, parsed.
 #[derive(Debug)]
 pub(crate) struct RewrapBackupRequest {
     front: Vec<u8>,
 }
 
 use_case! {
-    /// Gives the keyring for a backup of the cluster.
+    /// Returns the current keyring for one of this cluster's backups, so that the current unseal providers can decrypt
+    /// it.
     RewrapBackup(RewrapBackupInput => RewrapBackupRequest) -> RewrapBackupOutput
         = |input, _| Ok(RewrapBackupRequest { front: input.front.unwrap_or_default() });
 }
@@ -312,7 +302,7 @@ impl Administration for RewrapBackup {
         let refused = |why: String| ApiError::new(ErrorCode::InvalidRequest, why);
         let backup = BackupReader::begin(&request.front[..]);
         let backup = backup.map_err(|error| refused(format!("{NOT_READABLE}: {error}.")))?;
-        // Another keyring of the same cluster could have other terms under the same numbers.
+        // Another keyring of the same cluster could have different barrier keys under the same term numbers.
         let sealed = backup.must_be_sealed_by(service.pipeline.barrier());
         sealed.map_err(|_| {
             refused("This cluster has not sealed the backup, or has retired its barrier term.".to_owned())
@@ -325,10 +315,9 @@ impl Administration for RewrapBackup {
     }
 }
 
-/// SetBackupSchedule, parsed.
 #[derive(Debug)]
 pub(crate) struct SetBackupScheduleRequest {
-    /// Without the credentials.
+    /// Excludes the credentials.
     terms: BackupTerms,
     credentials: Option<SecretTarget>,
 }
@@ -336,7 +325,7 @@ pub(crate) struct SetBackupScheduleRequest {
 no_resource!(RewrapBackupRequest, SetBackupScheduleRequest);
 
 use_case! {
-    /// Has the cluster make backups by itself.
+    /// Creates or replaces the backup schedule.
     PutBackupSchedule(SetBackupScheduleInput => SetBackupScheduleRequest) -> () = parse_put_backup_schedule,
         action = SetBackupSchedule;
 }
@@ -358,7 +347,7 @@ impl Write for PutBackupSchedule {
             return Err(ApiError::validation("full: the expression matches no time in the future"));
         }
         if let Some(secret) = &request.credentials {
-            // The cluster will read it for a caller that could not know the value otherwise.
+            // The cluster will use the secret on the caller's behalf, so the caller must be allowed to read it.
             may_read(secret, ctx)?;
             terms.credentials = Some(ctx.live_secret(secret)?.arn.clone());
         }
@@ -372,7 +361,7 @@ impl Write for PutBackupSchedule {
 }
 
 use_case! {
-    /// Ends the schedule.
+    /// Disables scheduled backups.
     RemoveBackupSchedule(RemoveBackupScheduleInput => OfCluster) -> () = |_, _| Ok(OfCluster);
 }
 
@@ -390,7 +379,7 @@ impl Write for RemoveBackupSchedule {
     }
 }
 
-/// The terms of a schedule, without its credentials.
+/// Validates a schedule's settings, excluding its credentials.
 fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
     let given = |text: Option<String>| text.filter(|text| !text.is_empty()).map(Arc::<str>::from);
     let number = |number: Option<i64>| number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default();
@@ -445,7 +434,7 @@ fn check_place(terms: &BackupTerms) -> Result<(), ApiError> {
     place.map(drop).map_err(|error| ApiError::validation(format!("place: {error}")))
 }
 
-/// The server of a schedule's bucket.
+/// Returns the connection settings for a schedule's object store.
 fn store(terms: &BackupTerms) -> Store {
     let text = |text: &Option<Arc<str>>| text.as_ref().map(|text| text.as_ref().to_owned());
     Store {
@@ -457,7 +446,7 @@ fn store(terms: &BackupTerms) -> Store {
     }
 }
 
-/// The time for which backups of a schedule are kept.
+/// Returns a schedule's retention period.
 const fn keep(terms: &BackupTerms) -> Duration {
     Duration::from_secs(terms.keep_seconds)
 }

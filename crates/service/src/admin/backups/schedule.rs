@@ -1,7 +1,7 @@
-//! The moments at which backups are wanted.
+//! Decides when scheduled backups are due.
 //!
-//! They count from the last backup, by the clock of the leader that had it made. A moment far ahead of this leader's
-//! clock comes from a wrong one, and keeps no backup from being made.
+//! Times are measured from the last backup, by the clock of the leader that took it. A timestamp far ahead of the
+//! current leader's clock is assumed to be wrong and does not delay backups.
 
 use std::time::Duration;
 
@@ -11,20 +11,20 @@ use rotation::{InvalidTimetable, Schedule, Timetable};
 use state::{BackupProgress, BackupSchedule, BackupTerms, State};
 use types::Timestamp;
 
-/// Greatest lead of a former leader's clock that is believed.
+/// How far ahead a former leader's clock may be and still be trusted.
 const AHEAD: Duration = Duration::from_mins(5);
-/// Time from an attempt that has failed to the next one.
+/// Delay before a failed backup is retried.
 const RETRY_AFTER: Duration = Duration::from_mins(1);
 
-/// The times of a schedule.
+/// A schedule's parsed interval and cron expression.
 pub(super) struct Times {
     every: Option<Duration>,
     full: Option<Full>,
 }
 
-/// The times of full backups.
+/// The cron expression for full backups.
 enum Full {
-    /// An expression that is also valid for rotations. Nodes of level 2 parse only these.
+    /// An expression that is also valid for rotations. Nodes at level 2 can parse only these.
     Basic(Schedule),
     Extended(Timetable),
 }
@@ -36,10 +36,7 @@ impl Full {
 }
 
 impl Times {
-    /// Reads the times of terms.
-    ///
-    /// # Errors
-    /// What is wrong with the expression.
+    /// Parses the times of a schedule.
     pub(super) fn of(terms: &BackupTerms) -> Result<Self, InvalidTimetable> {
         let full = terms.full.as_deref().map(Full::parse).transpose()?;
         Ok(Self { every: terms.every_seconds.map(Duration::from_secs), full })
@@ -54,12 +51,12 @@ impl Times {
         matches!(self.full, Some(Full::Extended(_)))
     }
 
-    /// The interval of increments, if there are any.
+    /// Returns the interval between incremental backups, if the schedule has any.
     pub(super) fn of_increments(&self) -> Option<Duration> {
         self.every.filter(|_| self.full.is_some())
     }
 
-    /// The next time of day for a full backup after that moment.
+    /// Returns the time of the first full backup after `at`.
     pub(super) fn next_full(&self, at: Timestamp) -> Option<Timestamp> {
         match self.full.as_ref()? {
             Full::Basic(schedule) => Some(schedule.next_window(at)?.start),
@@ -67,13 +64,13 @@ impl Times {
         }
     }
 
-    /// The time of the next backup after one at that moment.
+    /// Returns when the next backup is due after one taken at `at`.
     fn after(&self, at: Timestamp) -> Option<Timestamp> {
         self.next_full(at).into_iter().chain(self.every.map(|every| at.plus(every))).min()
     }
 }
 
-/// Returns whether the next backup is to begin.
+/// Returns whether a backup should start now.
 pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
     let Ok(times) = Times::of(&schedule.terms) else { return false };
     if has_just_failed(progress, now) {
@@ -82,12 +79,12 @@ pub(super) fn is_due(schedule: &BackupSchedule, progress: Option<&BackupProgress
     match progress.and_then(|progress| progress.last.as_ref()) {
         Some(last) if last.at.since(now) > AHEAD => true,
         Some(last) => times.after(last.at).is_some_and(|next| next <= now),
-        // The operator sees soon whether it works.
+        // Take the first backup immediately, so that the operator sees whether the schedule works.
         None => !times.is_never(),
     }
 }
 
-/// Returns whether a backup is due early, because a root key provider was added that does not open the last one.
+/// Returns whether a backup is due early, because a new root key provider cannot decrypt the last one.
 pub(super) fn is_due_for_new_provider(state: &State, now: Timestamp) -> bool {
     let (Some(keyring), Some(progress)) = (state.keyring(), state.backup_progress()) else { return false };
     if progress.last.as_ref().is_none_or(|last| last.index >= keyring.index) || has_just_failed(Some(progress), now) {
@@ -104,7 +101,7 @@ fn has_just_failed(progress: Option<&BackupProgress>, now: Timestamp) -> bool {
     failure.is_some_and(|failure| now.since(failure.at.min(now)) < RETRY_AFTER)
 }
 
-/// Returns whether two backups that were due are missing, or the schedule will never make another one.
+/// Returns whether two consecutive backups were missed, or the schedule will never run again.
 pub(super) fn is_overdue(schedule: &BackupSchedule, progress: Option<&BackupProgress>, now: Timestamp) -> bool {
     let Ok(times) = Times::of(&schedule.terms) else { return true };
     let last = progress.and_then(|progress| progress.last.as_ref()).map_or(schedule.at, |last| last.at);

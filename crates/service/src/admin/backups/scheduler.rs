@@ -1,11 +1,12 @@
-//! The leader's loop for backups.
+//! The leader's loop for scheduled backups.
 //!
-//! The leader has a follower make the backup, writes it to its place and reads it back: each chunk is opened and the
-//! digest of its records compared. What came of it stands in the state, so the next leader goes on from there. If
-//! leadership changes meanwhile, two backups may be made, which harms nothing.
+//! The leader asks a follower for a backup, writes it to the destination and verifies it by reading it back: it
+//! decrypts each chunk and compares the digest of its state records. The result is recorded in the replicated state, so
+//! the next leader continues from there. A leadership change during a backup may produce two backups, which is
+//! harmless.
 //!
-//! The audit trail is copied before a backup, so that it is in place when the backup appears, and again afterwards, so
-//! that it has every record that the backup's anchors refer to.
+//! The audit trail is copied before a backup, so that it is present when the backup appears, and again afterwards, so
+//! that it has every audit record that the backup's anchors refer to.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -26,22 +27,22 @@ use super::{destination, keep};
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
-/// Pause between two looks.
+/// Interval between checks whether a backup is due.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// Time for the state to take the result, over changes of the leader.
+/// How long to keep proposing a result. Allows for leader changes.
 const NOTE_TIME: Duration = Duration::from_secs(60);
-/// Pause before the result is proposed again.
+/// Delay before the result is proposed again.
 const NOTE_PAUSE: Duration = Duration::from_secs(1);
-/// Groups of kept backups that are told apart.
+/// Maximum number of groups of retained backups to track.
 const MOST_GROUPS: usize = 50;
-/// Characters of a failure's reason.
+/// Maximum length of a stored failure reason.
 const REASON_CHARS: usize = 500;
-/// Prefix of the failure of a backup that is complete except for the audit trail.
+/// Prefix of the failure reason when everything except the audit trail was backed up.
 const AUDIT_FAILURE: &str = "the backup is stored, but copying the audit trail failed: ";
 /// Delay before that copy is retried.
 const AUDIT_RETRY_AFTER: Duration = Duration::from_mins(1);
 
-/// Works until the service is gone, whenever this node leads.
+/// Runs scheduled backups whenever this node leads. Returns when the service is dropped.
 pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     let (mut was_overdue, mut full, mut copier) = (false, None, AuditCopier::default());
     loop {
@@ -51,7 +52,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
         let (schedule, progress) =
             (published.state.backup_schedule().cloned(), published.state.backup_progress().cloned());
         let has_new_provider = is_due_for_new_provider(&published.state, pipeline.clock.now());
-        // An upload may take hours, and would keep every secret of this state in memory.
+        // An upload may take hours. Holding this snapshot would pin all of its secrets in memory.
         drop(published);
         let Some(schedule) = schedule.as_ref().filter(|_| pipeline.replicated.leading_term().is_some()) else {
             (was_overdue, full, copier) = (false, None, AuditCopier::default());
@@ -73,7 +74,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
     }
 }
 
-/// Makes a backup, and notes what came of it.
+/// Creates a backup and records the result.
 async fn take_turn(
     pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
@@ -107,12 +108,12 @@ async fn make(
     now: Timestamp,
 ) -> Result<BackupProgress, String> {
     let place = destination::of(pipeline, &schedule.terms).await?;
-    // The second copy reports a failure that persists.
+    // If the failure persists, the second copy reports it.
     let _failed = Box::pin(copy_audit(pipeline, &place, copier, u32::MAX, None)).await;
     if let Some(last) = full
         && !place.list().await.is_ok_and(|listed| listed.backups.iter().any(|found| last.is(found)))
     {
-        // An increment to a file that is gone or cut would be of no use.
+        // An incremental backup is useless if its base is missing or truncated.
         *full = None;
     }
     let series = series(schedule, full.as_ref(), now);
@@ -149,7 +150,7 @@ fn failure(reason: &str, at: Timestamp) -> BackupFailure {
     BackupFailure { at, reason: reason.chars().take(REASON_CHARS).collect::<String>().into() }
 }
 
-/// Copies the audit trail, encrypted under a barrier term no newer than `newest_term`.
+/// Copies the audit trail, encrypted under a barrier key term no newer than `newest_term`.
 async fn copy_audit(
     pipeline: &Pipeline<Replica>,
     place: &Place,
@@ -183,7 +184,7 @@ fn is_audit_retry_due(progress: &BackupProgress, now: Timestamp) -> bool {
     failure.is_some_and(|failure| now.since(failure.at) >= AUDIT_RETRY_AFTER)
 }
 
-/// Repeats only the copy of the audit trail, so that its failure does not fill the destination with backups.
+/// Retries only the audit trail copy, so that a persistent failure does not fill the destination with backups.
 async fn retry_audit(
     pipeline: &Pipeline<Replica>,
     schedule: &BackupSchedule,
@@ -199,7 +200,7 @@ async fn retry_audit(
     note(pipeline, NoteBackup { since: schedule.since, progress }).await;
 }
 
-/// Deletes backups that are no longer wanted, and answers the log indexes of the others.
+/// Deletes expired backups and returns the log indexes of the remaining ones.
 async fn forget(
     place: &Place,
     pipeline: &Pipeline<Replica>,
@@ -207,7 +208,7 @@ async fn forget(
     verified: &[u64],
 ) -> Result<Vec<u64>, String> {
     let cluster = pipeline.replicated.cluster();
-    // A backup is gone for good, and one clock alone may be wrong.
+    // Deletion is permanent, so do not trust a single node's clock.
     let left = match pipeline.replicated.agreed_time().await {
         Some(now) => place.forget(cluster, keep(&schedule.terms), verified, now).await,
         None => {
@@ -219,8 +220,8 @@ async fn forget(
     left.problem_summary().map_or_else(|| Ok(left.backups.iter().map(|found| found.name.index).collect()), Err)
 }
 
-/// The kept backups by what opens them, once another one was made under that keyring. Those from before the schedule
-/// are not counted. `left` is absent if the place could not be listed.
+/// Updates the groups of retained backups, one per set of unseal providers, after a new backup under `keyring`. Backups
+/// that predate the schedule are not counted. `left` is `None` if the destination could not be listed.
 fn kept(before: &[KeptBackups], left: Option<&[u64]>, made: u64, keyring: &Keyring) -> Vec<KeptBackups> {
     let mut groups = before.to_vec();
     let providers: Vec<Arc<str>> = keyring.providers().map(|name| provider_id(name).into()).collect();
@@ -234,14 +235,14 @@ fn kept(before: &[KeptBackups], left: Option<&[u64]>, made: u64, keyring: &Keyri
             group.count = u64::try_from(count).unwrap_or(u64::MAX);
         }
     } else if let Some(last) = groups.last_mut() {
-        // The others count as before: an operator must not believe that an old key opens nothing any more.
+        // Keep the other counts, so that an operator does not conclude that an old key is no longer needed.
         last.count += 1;
     }
     groups.retain(|group| group.count > 0);
     groups.split_off(groups.len().saturating_sub(MOST_GROUPS))
 }
 
-/// Proposes the result until the state has taken or refused it. A schedule that was changed meanwhile refuses it.
+/// Proposes the result until it is applied or rejected. It is rejected if the schedule has changed in the meantime.
 async fn note(pipeline: &Pipeline<Replica>, result: NoteBackup) {
     let until = Instant::now() + NOTE_TIME;
     let decided_at = pipeline.replicated.local_state().applied_index;
@@ -274,7 +275,7 @@ mod tests {
             Keyring::create(ClusterId([1; 16]), &[&keyfile], Timestamp::ZERO).unwrap().0
         };
         let (old, new) = (keyring("old"), keyring("new"));
-        // A backup at 5 was there before the schedule.
+        // The backup at index 5 predates the schedule.
         let first = kept(&[], Some(&[5, 10]), 10, &old);
         let second = kept(&first, Some(&[5, 10, 20]), 20, &old);
         assert_eq!(second.iter().map(|group| (group.from, group.count)).collect::<Vec<_>>(), [(10, 2)]);

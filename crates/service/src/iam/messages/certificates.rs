@@ -1,34 +1,28 @@
-//! Client certificates and whom they authenticate. AWS has nothing of the kind.
+//! Response types for bindings of client certificates to principals. AWS has no equivalent.
 
 use std::sync::Arc;
 
 use api::answers;
 use types::Timestamp;
 
-/// A name in client certificates, and whom it authenticates.
+/// Maps a client certificate URI to the principal that it authenticates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateBinding {
-    /// The URI.
     pub certificate_uri: Arc<str>,
-    /// The ARN of the user, of the session of the role, or of root.
+    /// The ARN of the user, role session or root user.
     pub principal_arn: String,
-    /// Time when it was bound.
     pub create_date: Timestamp,
 }
 
-/// BindCertificate's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BindCertificateOutput {
-    /// The new binding.
     pub binding: CertificateBinding,
 }
 
-/// ListCertificateBindings' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListCertificateBindingsOutput {
-    /// One page, in the order of the URIs.
+    /// Sorted by URI.
     pub bindings: Vec<CertificateBinding>,
-    /// As in [`ListUsersOutput`](super::ListUsersOutput).
     pub marker: Option<String>,
 }
 

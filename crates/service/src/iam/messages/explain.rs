@@ -1,46 +1,44 @@
-//! Explanations of decisions.
+//! Response types that explain authorization decisions.
 
 use api::answers;
 
 use super::Position;
 
-/// A statement of a policy that is in force.
+/// A statement in an applicable policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExplainedStatement {
-    /// Sort of policy that it stands in.
+    /// The type of policy that contains the statement.
     pub layer: &'static str,
-    /// The policy's name, or its ARN.
+    /// The policy's name or ARN.
     pub policy: String,
-    /// Number in the policy, from 1.
+    /// One-based index of the statement in the policy.
     pub number: usize,
-    /// `Sid` of the statement.
     pub sid: Option<String>,
     /// `Allow` or `Deny`.
     pub effect: &'static str,
-    /// Start of the statement.
+    /// Where the statement starts in the policy document.
     pub position: Position,
-    /// Reasons why it does not apply; empty for one that does.
+    /// Why the statement does not match. Empty if it matches.
     pub because: Vec<String>,
 }
 
-/// ExplainDecision's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExplainDecisionOutput {
     /// `allowed`, `explicitDeny` or `implicitDeny`.
     pub decision: &'static str,
-    /// Sort of policy that decided, or would have had to allow.
+    /// The type of policy that made the decision, or that would have had to allow the request.
     pub layer: &'static str,
-    /// The end of the sentence that a denial is answered with.
+    /// The final clause of the access denied message.
     pub reason: String,
-    /// The statement that decided; absent where it was the lack of one.
+    /// The deciding statement, or `None` for an implicit deny.
     pub decided_by: Option<ExplainedStatement>,
-    /// All statements that apply.
+    /// All matching statements.
     pub matched: Vec<ExplainedStatement>,
-    /// Statements that would allow the action and do not apply.
+    /// Statements that would allow the action but do not match.
     pub near_misses: Vec<ExplainedStatement>,
-    /// Condition keys that statements ask for and the request does not have.
+    /// Condition keys that statements use but the request lacks.
     pub missing_context_values: Vec<String>,
-    /// Conditions that would all have to hold for the request to be allowed, a sentence each.
+    /// Conditions that must all hold for the request to be allowed, one sentence each.
     pub needed: Vec<String>,
 }
 

@@ -1,64 +1,52 @@
-//! MFA devices.
+//! Response types for MFA devices.
 
 use api::{Value, answers, filled};
 use types::{Plaintext, Tag, Timestamp, UserName};
 
 use super::UserDescription;
 
-/// CreateVirtualMFADevice's answer: the only one that ever shows the seed.
+/// The only response that ever contains the seed.
 #[derive(Debug)]
 pub struct CreateVirtualMFADeviceOutput {
-    /// The ARN.
+    /// The device's ARN.
     pub serial_number: String,
-    /// Seed of the codes, in base 32.
+    /// The TOTP seed, in base32.
     pub base32_string_seed: Plaintext,
-    /// Seed as a QR code that telephones read.
+    /// The seed as a QR code for authenticator apps.
     pub qr_code_png: Plaintext,
-    /// Tags.
     pub tags: Vec<Tag>,
 }
 
-/// A device of a user.
+/// An MFA device assigned to a user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MfaDeviceDescription {
-    /// The user.
     pub user_name: UserName,
-    /// The device.
     pub serial_number: String,
-    /// Time when the user got it.
     pub enable_date: Timestamp,
 }
 
-/// ListMFADevices' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListMFADevicesOutput {
-    /// One page.
     pub mfa_devices: Vec<MfaDeviceDescription>,
-    /// Marker of the next page; absent on the last one.
     pub marker: Option<String>,
 }
 
-/// A device of the account.
+/// A virtual MFA device in the account, assigned or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VirtualMfaDeviceDescription {
-    /// The device.
     pub serial_number: String,
-    /// User that has it.
+    /// The user that the device is assigned to.
     pub user: Option<UserDescription>,
-    /// Time when the user got it.
     pub enable_date: Option<Timestamp>,
 }
 
-/// ListVirtualMFADevices' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListVirtualMFADevicesOutput {
-    /// One page.
     pub virtual_mfa_devices: Vec<VirtualMfaDeviceDescription>,
-    /// Marker of the next page; absent on the last one.
     pub marker: Option<String>,
 }
 
-/// A device with its seed, as AWS tells it.
+/// A new device and its seed, in AWS's wire format.
 struct NewDevice<'a>(&'a CreateVirtualMFADeviceOutput);
 
 answers! {

@@ -1,4 +1,5 @@
-//! Requests and answers of the API of users, groups, roles and their policies, in the words of AWS and in no protocol.
+//! Protocol-independent request and response types of the IAM API (users, groups, roles and policies), using AWS's
+//! names.
 
 mod certificates;
 mod explain;

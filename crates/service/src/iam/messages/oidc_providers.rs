@@ -1,50 +1,43 @@
-//! Identity providers.
+//! Response types for OpenID Connect identity providers.
 
 use api::{Entries, Value, answers, filled};
 use types::{Tag, Timestamp};
 
-/// CreateOpenIDConnectProvider's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateOpenIDConnectProviderOutput {
-    /// The ARN, which trust policies name.
+    /// The ARN to reference in trust policies.
     pub open_id_connect_provider_arn: String,
-    /// Tags.
     pub tags: Vec<Tag>,
 }
 
-/// GetOpenIDConnectProvider's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetOpenIDConnectProviderOutput {
-    /// The issuer without its scheme, as AWS shows it.
+    /// The issuer URL without its scheme, as AWS displays it.
     pub url: String,
-    /// The audiences that count.
+    /// The accepted audiences.
     pub client_id_list: Vec<String>,
-    /// SHA-1 digests of certificates.
+    /// SHA-1 certificate thumbprints.
     pub thumbprint_list: Vec<String>,
-    /// Time of its creation.
     pub create_date: Timestamp,
-    /// Tags.
     pub tags: Vec<Tag>,
-    /// The keys that were given.
+    /// Statically configured signing keys.
     pub keys: Option<String>,
-    /// URL that the keys are fetched from, if one was given.
+    /// The URL to fetch signing keys from, if configured.
     pub keys_url: Option<String>,
-    /// The only authorities whose certificates count there.
+    /// The only CAs to trust when connecting to the provider.
     pub authorities: Option<String>,
-    /// The issuer that the tokens name, if that is not the URL.
+    /// The issuer in the provider's tokens, if it differs from the URL.
     pub token_issuer: Option<String>,
-    /// URL of the API server that reviews the tokens.
+    /// URL of the Kubernetes API server that handles token reviews.
     pub token_review_server: Option<String>,
 }
 
-/// ListOpenIDConnectProviders' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListOpenIDConnectProvidersOutput {
-    /// The ARNs of all.
     pub open_id_connect_provider_list: Vec<String>,
 }
 
-/// A provider in a listing, as AWS tells it.
+/// A provider list entry in AWS's wire format.
 struct Listed<'a>(&'a str);
 
 answers! {

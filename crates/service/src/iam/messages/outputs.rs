@@ -1,4 +1,4 @@
-//! The answers. Those operations that have none here answer nothing.
+//! IAM response types. Operations without a type here return an empty response.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,432 +6,337 @@ use std::sync::Arc;
 use api::{Entries, Output, Told, Value, Writer, answers, filled};
 use types::{AccessKeyId, GroupName, Plaintext, PolicyName, RoleName, Tag, Timestamp, UniqueId, UserName};
 
-/// A user. Listings leave out the boundary and the tags.
+/// A user. Listings omit the permissions boundary and tags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserDescription {
-    /// Path of the user.
     pub path: String,
-    /// Name of the user.
     pub user_name: UserName,
-    /// The user's id.
     pub user_id: UniqueId,
-    /// The user's ARN.
     pub arn: String,
-    /// Time when the user was created.
     pub create_date: Timestamp,
-    /// The ARN of the policy that bounds the user.
+    /// The ARN of the boundary policy.
     pub permissions_boundary: Option<String>,
-    /// Omitted on the wire when there are none.
+    /// Omitted on the wire if empty.
     pub tags: Vec<Tag>,
 }
 
-/// The root of the account, which GetUser shows to root itself.
+/// The account's root user, as GetUser returns it when root is the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RootDescription {
-    /// The account's number.
+    /// The account ID.
     pub user_id: String,
-    /// The ARN of root.
     pub arn: String,
-    /// Time when the account was created, as far as it is known.
+    /// The account's creation time, as far as it is known.
     pub create_date: Timestamp,
 }
 
-/// GetUser's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GetUserOutput {
-    /// A user.
     User(UserDescription),
-    /// Root, which has no name.
+    /// The root user, which has no name.
     Root(RootDescription),
 }
 
-/// CreateUser's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateUserOutput {
-    /// The new user.
     pub user: UserDescription,
 }
 
-/// ListUsers' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListUsersOutput {
-    /// One page.
     pub users: Vec<UserDescription>,
-    /// Marker of the next page; absent on the last one, as `IsTruncated` is false there.
+    /// Marker for the next page. `None` on the last page, where `IsTruncated` is false.
     pub marker: Option<String>,
 }
 
-/// The answer of the listings of tags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListTagsOutput {
-    /// One page, in the order of the keys.
+    /// Sorted by key.
     pub tags: Vec<Tag>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
 /// An access key, without its secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessKeyMetadata {
-    /// User that has it; absent for root.
+    /// `None` for the root user.
     pub user_name: Option<UserName>,
-    /// Id.
     pub access_key_id: AccessKeyId,
     /// `Active` or `Inactive`.
     pub status: &'static str,
-    /// Time of its creation.
     pub create_date: Timestamp,
 }
 
-/// CreateAccessKey's answer: the only one that ever shows the secret.
+/// The only response that ever contains the secret access key.
 #[derive(Debug)]
 pub struct CreateAccessKeyOutput {
-    /// The key.
     pub access_key: AccessKeyMetadata,
-    /// Secret of the key: 40 characters.
+    /// 40 characters long.
     pub secret_access_key: Plaintext,
 }
 
-/// ListAccessKeys' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListAccessKeysOutput {
-    /// One page.
     pub access_key_metadata: Vec<AccessKeyMetadata>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
-/// GetAccessKeyLastUsed's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetAccessKeyLastUsedOutput {
-    /// User that has it; absent for root.
+    /// `None` for the root user.
     pub user_name: Option<UserName>,
-    /// Absent for a key that was never used.
+    /// `None` if the key has never been used.
     pub last_used: Option<LastUsed>,
 }
 
 /// The last use of an access key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LastUsed {
-    /// Time of the use.
     pub date: Timestamp,
-    /// Service that it was used for.
     pub service_name: String,
-    /// Region that it was used in.
     pub region: String,
 }
 
-/// A group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupDescription {
-    /// Path.
     pub path: String,
-    /// Name.
     pub group_name: GroupName,
-    /// Id.
     pub group_id: UniqueId,
-    /// ARN.
     pub arn: String,
-    /// Time of its creation.
     pub create_date: Timestamp,
 }
 
-/// CreateGroup's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateGroupOutput {
-    /// The new group.
     pub group: GroupDescription,
 }
 
-/// GetGroup's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetGroupOutput {
-    /// The group.
     pub group: GroupDescription,
-    /// One page of its members.
     pub users: Vec<UserDescription>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
-/// The answer of ListGroups and of ListGroupsForUser.
+/// The response of ListGroups and ListGroupsForUser.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListGroupsOutput {
-    /// One page.
     pub groups: Vec<GroupDescription>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
-/// A role. Listings leave out the boundary and the tags.
+/// A role. Listings omit the permissions boundary and tags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleDescription {
-    /// Path.
     pub path: String,
-    /// Name.
     pub role_name: RoleName,
-    /// Id.
     pub role_id: UniqueId,
-    /// ARN.
     pub arn: String,
-    /// Time of its creation.
     pub create_date: Timestamp,
-    /// Trust policy, as it was given.
+    /// The trust policy, exactly as submitted.
     pub assume_role_policy_document: Arc<str>,
-    /// Description.
     pub description: Option<Arc<str>>,
-    /// Seconds.
+    /// In seconds.
     pub max_session_duration: u32,
-    /// The ARN of the policy that bounds it.
+    /// The ARN of the boundary policy.
     pub permissions_boundary: Option<String>,
-    /// Omitted on the wire when there are none.
+    /// Omitted on the wire if empty.
     pub tags: Vec<Tag>,
 }
 
-/// The answer of CreateRole and UpdateRoleDescription.
+/// The response of CreateRole and UpdateRoleDescription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleOutput {
-    /// The role.
     pub role: RoleDescription,
 }
 
-/// GetRole's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetRoleOutput {
-    /// The role.
     pub role: RoleDescription,
 }
 
-/// ListRoles' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListRolesOutput {
-    /// One page.
     pub roles: Vec<RoleDescription>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
-/// UpdateRole's answer, which has no members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UpdateRoleOutput;
 
-/// Name of a user, a group or a role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IdentityName {
-    /// A user.
     User(UserName),
-    /// A group.
     Group(GroupName),
-    /// A role.
     Role(RoleName),
 }
 
-/// The answer of GetUserPolicy, GetGroupPolicy and GetRolePolicy.
+/// The response of GetUserPolicy, GetGroupPolicy and GetRolePolicy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InlinePolicyOutput {
-    /// Holder of the policy.
     pub owner: IdentityName,
-    /// Name.
     pub policy_name: PolicyName,
-    /// The policy, as it was given.
+    /// The policy, exactly as submitted.
     pub policy_document: Arc<str>,
 }
 
-/// The answer of the listings of inline policies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListInlinePoliciesOutput {
-    /// One page of their names.
     pub policy_names: Vec<PolicyName>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
-/// A managed policy. Listings leave out the description and the tags.
+/// A managed policy. Listings omit the description and tags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyDescription {
-    /// Name.
     pub policy_name: String,
-    /// Id.
     pub policy_id: String,
-    /// ARN.
     pub arn: String,
-    /// Path.
     pub path: String,
-    /// The version in force.
     pub default_version_id: String,
-    /// Users, groups and roles that it is attached to.
+    /// Number of users, groups and roles that the policy is attached to.
     pub attachment_count: usize,
-    /// Users and roles that it bounds.
+    /// Number of users and roles that use the policy as a permissions boundary.
     pub permissions_boundary_usage_count: usize,
-    /// Description.
     pub description: Option<Arc<str>>,
-    /// Time of its creation.
     pub create_date: Timestamp,
-    /// Time when it last got a version or another one in force.
+    /// When a version was last added or the default version last changed.
     pub update_date: Timestamp,
-    /// Omitted on the wire when there are none.
+    /// Omitted on the wire if empty.
     pub tags: Vec<Tag>,
 }
 
-/// The answer of CreatePolicy and GetPolicy.
+/// The response of CreatePolicy and GetPolicy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyOutput {
-    /// The policy.
     pub policy: PolicyDescription,
 }
 
-/// ListPolicies' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListPoliciesOutput {
-    /// One page.
     pub policies: Vec<PolicyDescription>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
 /// A version of a managed policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyVersionDescription {
-    /// The policy, as it was given; shown by GetPolicyVersion alone.
+    /// The policy, exactly as submitted. Only GetPolicyVersion returns it.
     pub document: Option<Arc<str>>,
-    /// `v` and its number.
+    /// `v` followed by the version number.
     pub version_id: String,
-    /// True for the version in force.
     pub is_default_version: bool,
-    /// Time of its creation.
     pub create_date: Timestamp,
 }
 
-/// The answer of CreatePolicyVersion and GetPolicyVersion.
+/// The response of CreatePolicyVersion and GetPolicyVersion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyVersionOutput {
-    /// The version.
     pub policy_version: PolicyVersionDescription,
 }
 
-/// ListPolicyVersions' answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListPolicyVersionsOutput {
-    /// One page, the newest first.
+    /// Newest first.
     pub versions: Vec<PolicyVersionDescription>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
-/// A managed policy that is attached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttachedPolicy {
-    /// Name.
     pub policy_name: String,
-    /// ARN.
     pub policy_arn: String,
 }
 
-/// The answer of the listings of attached policies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListAttachedPoliciesOutput {
-    /// One page.
     pub attached_policies: Vec<AttachedPolicy>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
-/// User, group or role that a managed policy concerns.
+/// A user, group or role that uses a managed policy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyHolder {
-    /// Name of the holder.
     pub name: IdentityName,
-    /// The holder's id.
     pub id: UniqueId,
 }
 
-/// ListEntitiesForPolicy's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListEntitiesForPolicyOutput {
-    /// One page: groups, then users, then roles.
+    /// Groups first, then users, then roles.
     pub holders: Vec<PolicyHolder>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
-/// A place in the text of a policy, both counted from 1.
+/// A position in a policy document. Lines and columns start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// The line.
     pub line: usize,
-    /// The character of the line.
+    /// Counted in characters.
     pub column: usize,
 }
 
-/// A statement that a simulated decision rests on.
+/// A statement that contributed to a simulated decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MatchedStatement {
-    /// Name of the policy.
+    /// The policy's name.
     pub source_policy_id: String,
-    /// Kind of policy: `IAM Policy`, `Resource Policy` or the like.
+    /// For example, `IAM Policy` or `Resource Policy`.
     pub source_policy_type: String,
-    /// Start of the statement.
     pub start: Position,
-    /// End of the statement.
     pub end: Position,
 }
 
-/// Result of a simulated action on a resource.
+/// The result of simulating one action on one resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EvaluationResult {
-    /// The action.
     pub action: String,
-    /// The resource.
     pub resource: String,
     /// `allowed`, `explicitDeny` or `implicitDeny`.
     pub decision: &'static str,
-    /// The statements that it rests on.
     pub matched_statements: Vec<MatchedStatement>,
-    /// Keys of conditions that the request gave no value for.
+    /// Condition keys for which the request supplied no value.
     pub missing_context_values: Vec<String>,
-    /// Decision of the boundary; absent without a boundary.
+    /// `None` if there is no permissions boundary.
     pub allowed_by_permissions_boundary: Option<bool>,
 }
 
-/// The answer of SimulateCustomPolicy and SimulatePrincipalPolicy.
+/// The response of SimulateCustomPolicy and SimulatePrincipalPolicy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimulatePolicyOutput {
-    /// One page.
     pub evaluation_results: Vec<EvaluationResult>,
-    /// As in [`ListUsersOutput`].
     pub marker: Option<String>,
 }
 
-/// The answer of GetContextKeysForCustomPolicy and GetContextKeysForPrincipalPolicy.
+/// The response of GetContextKeysForCustomPolicy and GetContextKeysForPrincipalPolicy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContextKeysOutput {
-    /// Names of condition keys, each once.
+    /// Condition key names, without duplicates.
     pub context_key_names: Vec<String>,
 }
 
-/// GetAccountSummary's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetAccountSummaryOutput {
-    /// Counts and quotas, by AWS's names.
+    /// Usage counts and quotas, keyed by AWS's names.
     pub summary_map: BTreeMap<&'static str, u64>,
 }
 
-/// Text of AWS for an access key that was never used.
+/// AWS's placeholder for an access key that has never been used.
 const NOT_APPLICABLE: &str = "N/A";
 
-/// A boundary as AWS tells it of a user or a role.
+/// A user's or role's permissions boundary in AWS's wire format.
 struct Boundary<'a>(&'a str);
 
-/// The say of a boundary in a simulated decision, as AWS tells it.
+/// The permissions boundary's part in a simulated decision, in AWS's wire format.
 struct Bounded(bool);
 
-/// An access key with its secret, as AWS tells it.
+/// An access key and its secret in AWS's wire format.
 struct NewAccessKey<'a>(&'a CreateAccessKeyOutput);
 
-/// The last use of an access key, as AWS tells it.
+/// The last use of an access key in AWS's wire format.
 struct Used<'a>(Option<&'a LastUsed>);
 
-/// A role with its last use, of which nothing is known. Clients of AWS want the member all the same.
+/// A role with an empty `RoleLastUsed`. Role use is not tracked, but AWS clients expect the field.
 struct WithLastUse<'a>(&'a RoleDescription);
 
 answers! {
@@ -647,7 +552,7 @@ impl IdentityName {
         }
     }
 
-    /// The members that tell the name and the id of one of its kind.
+    /// Returns the names of the name and ID fields for this kind of identity.
     const fn members(&self) -> (&'static str, &'static str) {
         match self {
             Self::User(_) => ("UserName", "UserId"),
@@ -686,7 +591,7 @@ impl Output for PolicyHolder {
     }
 }
 
-/// AWS has a list for each kind of holder.
+/// AWS returns separate lists for groups, users and roles.
 impl Output for ListEntitiesForPolicyOutput {
     fn members(&self, to: &mut dyn Writer) {
         if to.is_aws() {

@@ -1,4 +1,4 @@
-//! Access keys.
+//! Parsing of IAM access key operations, and access key generation.
 
 use std::sync::Arc;
 
@@ -14,18 +14,18 @@ use crate::iam::messages::{
 };
 use crate::pipeline::validate::Pattern;
 
-/// Characters of an access key's id in a request.
+/// The allowed length of an access key ID in a request.
 pub(crate) const ID_CHARS: std::ops::RangeInclusive<usize> = 16..=128;
 pub(crate) const ID: Pattern =
     Pattern { shown: r"[\w]+", matches: |text| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') };
-/// The beginning of the ids of long-lived access keys.
+/// The prefix of long-term access key IDs.
 const PREFIX: &str = "AKIA";
-/// Characters behind it.
+/// The number of random characters after the prefix.
 const DRAWN_CHARS: usize = 16;
-/// Characters of a secret, of six bits each.
+/// The length of a secret access key. Each character carries six bits.
 const SECRET_CHARS: usize = 40;
 
-/// An access key that is to be.
+/// A newly generated access key.
 pub(crate) struct NewAccessKey {
     pub(crate) id: AccessKeyId,
     pub(crate) secret: Plaintext,
@@ -37,14 +37,13 @@ impl std::fmt::Debug for NewAccessKey {
     }
 }
 
-/// An access key, and whether it is to be active.
+/// An access key ID and its requested status.
 #[derive(Debug)]
 pub(crate) struct AccessKeyAsked {
     pub(crate) id: String,
     pub(crate) active: bool,
 }
 
-/// Parses CreateAccessKey.
 pub(crate) fn create_access_key(
     input: CreateAccessKeyInput,
     _: &Namespace,
@@ -55,7 +54,6 @@ pub(crate) fn create_access_key(
     Ok(IdentityRequest::new(user_or_caller(name)?, NewAccessKey::draw()?))
 }
 
-/// Parses ListAccessKeys.
 pub(crate) fn list_access_keys(input: ListAccessKeysInput, _: &Namespace) -> Result<IdentityRequest<Page>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user_or_caller(&mut constraints, input.user_name);
@@ -64,7 +62,6 @@ pub(crate) fn list_access_keys(input: ListAccessKeysInput, _: &Namespace) -> Res
     Ok(IdentityRequest::new(user_or_caller(name)?, page))
 }
 
-/// Parses UpdateAccessKey.
 pub(crate) fn update_access_key(
     input: UpdateAccessKeyInput,
     _: &Namespace,
@@ -75,13 +72,12 @@ pub(crate) fn update_access_key(
     if input.status.is_none() {
         constraints.null("status");
     }
-    // AWS's own third word, Expired, is not one that a key can be given.
+    // AWS's third status, Expired, cannot be set on a key.
     let active = constraints.one_of("status", input.status.as_deref(), &[("Active", true), ("Inactive", false)]);
     constraints.finish()?;
     Ok(IdentityRequest::new(user_or_caller(name)?, AccessKeyAsked { id, active: active.unwrap_or(false) }))
 }
 
-/// Parses DeleteAccessKey.
 pub(crate) fn delete_access_key(
     input: DeleteAccessKeyInput,
     _: &Namespace,
@@ -93,7 +89,6 @@ pub(crate) fn delete_access_key(
     Ok(IdentityRequest::new(user_or_caller(name)?, AccessKeyAsked { id, active: false }))
 }
 
-/// Parses GetAccessKeyLastUsed.
 pub(crate) fn get_access_key_last_used(
     input: GetAccessKeyLastUsedInput,
     _: &Namespace,
@@ -105,7 +100,6 @@ pub(crate) fn get_access_key_last_used(
     Ok(IdentityRequest::new(Entity::HolderOf(id.clone()), id))
 }
 
-/// The refusal for an access key that does not exist.
 pub(crate) fn no_such_key(id: &str) -> ApiError {
     ApiError::new(types::ErrorCode::NoSuchEntity, format!("The Access Key with id {id} cannot be found."))
 }
@@ -125,13 +119,13 @@ impl NewAccessKey {
         Ok(Self { id: id.ok_or(types::ErrorCode::InternalService)?, secret: draw_secret() })
     }
 
-    /// The secret half as the state has it.
+    /// Encrypts the secret access key for storage in the state.
     pub(crate) fn seal(&self, barrier: &Barrier) -> Arc<[u8]> {
         barrier.seal(SealedKind::AccessKeySecret, self.id.as_str().as_bytes(), self.secret.expose_secret()).into()
     }
 }
 
-/// Each of the 64 characters is as likely as any other.
+/// Generates a secret access key, uniformly distributed over a 64-character alphabet.
 pub(crate) fn draw_secret() -> Plaintext {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let drawn = Zeroizing::new(key_service::random::<SECRET_CHARS>());

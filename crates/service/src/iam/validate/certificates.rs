@@ -1,4 +1,4 @@
-//! Client certificates and the principals that they authenticate.
+//! Parsing of the operations that bind client certificates to principals.
 
 use std::sync::Arc;
 
@@ -17,21 +17,20 @@ const URI: Pattern = Pattern {
             && text.bytes().all(|byte| byte.is_ascii_graphic())
     },
 };
-/// The beginning of the URIs of nodes and roots.
+/// The URI prefix reserved for nodes and account roots.
 const RESERVED: &str = "conclave://";
 const IS_RESERVED: &str = "Names that begin with conclave:// are given by the cluster itself.";
 const USER_AND_ROLE: &str = "A certificate authenticates a user or a role, not both.";
 const SESSION_WITHOUT_ROLE: &str = "Only a role has sessions: name it, or leave out roleSessionName.";
 
-/// A name that certificates are to be known by.
+/// The certificate URI to bind.
 #[derive(Debug)]
 pub(crate) struct BoundCertificate {
     pub(crate) uri: Arc<str>,
-    /// Of the role that is authenticated; there with a role only.
+    /// The role session name. Present only when binding to a role.
     pub(crate) session: Option<SessionName>,
 }
 
-/// Parses BindCertificate.
 pub(crate) fn bind_certificate(
     input: BindCertificateInput,
     _: &Namespace,
@@ -60,7 +59,6 @@ pub(crate) fn bind_certificate(
     Ok(IdentityRequest::new(entity, BoundCertificate { uri, session }))
 }
 
-/// Parses UnbindCertificate.
 pub(crate) fn unbind_certificate(
     input: UnbindCertificateInput,
     _: &Namespace,
@@ -71,7 +69,6 @@ pub(crate) fn unbind_certificate(
     Ok(IdentityRequest::new(Entity::BoundTo(uri), ()))
 }
 
-/// Parses ListCertificateBindings.
 pub(crate) fn list_certificate_bindings(
     input: ListCertificateBindingsInput,
     _: &Namespace,

@@ -1,4 +1,4 @@
-//! The condition keys that a request on an identity has by its own members.
+//! Condition keys derived from the fields of an IAM request.
 
 use std::sync::Arc;
 
@@ -14,24 +14,24 @@ use super::{
     VersionAsked,
 };
 
-/// The members of a request that have condition keys.
+/// The request fields that map to condition keys.
 pub(crate) trait Facts {
-    /// Tags that are set: `aws:RequestTag/KEY` and `aws:TagKeys`.
+    /// Returns the tags being set, for `aws:RequestTag/KEY` and `aws:TagKeys`.
     fn tags(&self) -> &[Tag] {
         &[]
     }
 
-    /// Keys of tags that go: `aws:TagKeys`.
+    /// Returns the keys of the tags being removed, for `aws:TagKeys`.
     fn tag_keys(&self) -> &[Arc<str>] {
         &[]
     }
 
-    /// `iam:PolicyARN`.
+    /// Returns the value of `iam:PolicyARN`.
     fn policy_arn(&self) -> Option<&str> {
         None
     }
 
-    /// `iam:PermissionsBoundary`, where the request gives one.
+    /// Returns the value of `iam:PermissionsBoundary`, if the request sets one.
     fn boundary(&self) -> Option<&str> {
         None
     }

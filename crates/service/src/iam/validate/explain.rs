@@ -1,4 +1,4 @@
-//! Questions about decisions.
+//! Parsing of ExplainDecision, which explains authorization decisions.
 
 use types::{ApiError, ErrorCode, Namespace, Region, SecretArn, SecretName};
 
@@ -9,47 +9,43 @@ use crate::pipeline::authorize::Action;
 use crate::pipeline::resource_id::{KeyTarget, SecretTarget, alias_arn, target};
 use crate::secrets::new_arn;
 
-/// Characters of a name of an action, and of a resource. They are those of simulations.
+/// The allowed lengths of action and resource names, as in policy simulations.
 const ACTION_CHARS: std::ops::RangeInclusive<usize> = 3..=128;
 const RESOURCE_CHARS: std::ops::RangeInclusive<usize> = 1..=2_048;
-/// Keys of conditions, and values of one.
+/// The maximum number of condition keys, and of values per key.
 const ENTRIES: usize = 200;
 const VALUES: usize = 200;
-/// The resource's policy has a say in the decision, and only its own account may know it.
+/// The resource policy affects the decision, and only the owning account may see it.
 const OTHERS: &str = "The resource belongs to another account, which alone can explain decisions on it.";
 
-/// A request that nobody makes, and whose decision is to be explained.
+/// A hypothetical request whose authorization decision is to be explained.
 #[derive(Debug)]
 pub(crate) struct DecisionAsked {
     pub(crate) action: Action,
-    /// The account and region in which the request would be made: the region is that of the resource's ARN, if it has
-    /// one.
+    /// The account and region of the request. The region comes from the resource's ARN, if that has one.
     pub(crate) namespace: Namespace,
     pub(crate) object: AskedObject,
     /// The resource as the request would name it.
     pub(crate) given: Option<String>,
-    /// Condition keys that it would have, with their values.
+    /// The request's condition keys and their values.
     pub(crate) entries: Vec<(String, Vec<String>)>,
 }
 
-/// The object that the request would act on.
+/// The resource that the request would act on.
 #[derive(Debug)]
 pub(crate) enum AskedObject {
-    /// Nothing in particular.
+    /// No specific resource.
     Any,
-    /// A secret.
     Secret(SecretTarget),
-    /// A secret that is to be.
+    /// A secret that would be created.
     NewSecret(SecretArn),
-    /// A key.
     Key(KeyTarget),
     /// A role that would be assumed.
     Role(String),
-    /// Something else that has an ARN.
+    /// Any other resource, by ARN.
     Arn(String),
 }
 
-/// Parses ExplainDecision.
 pub(crate) fn explain_decision(
     input: ExplainDecisionInput,
     namespace: &Namespace,
@@ -93,13 +89,14 @@ fn take_entries(constraints: &mut Constraints, given: Vec<ContextEntryInput>) ->
     entries
 }
 
-/// Returns whether requests for the action name something that policies can name too.
+/// Returns whether the action supports resource-level permissions.
 fn has_resource(action: Action) -> bool {
     let is_of_cluster = action.name().starts_with("conclave:") && !is_of_secrets(action);
     !is_of_cluster && policy::has_resource(action.name())
 }
 
-/// Reads that may be older are decided on beside the read, on the same secret.
+/// Returns whether the action applies to a secret. Lease reads and stale reads are authorized alongside the read,
+/// against the same secret.
 fn is_of_secrets(action: Action) -> bool {
     action.name().starts_with("secretsmanager:") || matches!(action, Action::LeaseRead | Action::StaleRead)
 }
@@ -124,12 +121,10 @@ fn object(action: Action, given: &str, namespace: &Namespace) -> Result<AskedObj
     })
 }
 
-/// The account in an ARN.
 fn account_of(arn: &str) -> Option<&str> {
     arn.strip_prefix("arn:")?.split(':').nth(3).filter(|account| !account.is_empty())
 }
 
-/// The region in an ARN.
 fn region_of(arn: &str) -> Option<Region> {
     Region::parse(arn.strip_prefix("arn:")?.split(':').nth(2)?).ok()
 }

@@ -1,4 +1,4 @@
-//! Groups, and who is in them.
+//! Parsing of IAM group and group membership operations.
 
 use types::{ApiError, GroupName, IamPath, IdentityKind, Namespace, UniqueId, UserName};
 
@@ -10,7 +10,6 @@ use crate::iam::messages::{
     RemoveUserFromGroupInput, UpdateGroupInput,
 };
 
-/// A group that is to be.
 #[derive(Debug)]
 pub(crate) struct NewGroupAsked {
     pub(crate) id: UniqueId,
@@ -25,13 +24,12 @@ pub(crate) struct RenamedGroup {
     pub(crate) path: Option<IamPath>,
 }
 
-/// The user that a request puts into a group, or takes out of it.
+/// The user to add to or remove from a group.
 #[derive(Debug)]
 pub(crate) struct Membership {
     pub(crate) user: UserName,
 }
 
-/// Parses CreateGroup.
 pub(crate) fn create_group(input: CreateGroupInput, _: &Namespace) -> Result<IdentityRequest<NewGroupAsked>, ApiError> {
     let mut constraints = Constraints::default();
     take_path(&mut constraints, "path", input.path.as_ref());
@@ -42,7 +40,6 @@ pub(crate) fn create_group(input: CreateGroupInput, _: &Namespace) -> Result<Ide
     Ok(IdentityRequest::new(entity, NewGroupAsked { id: UniqueId::new(IdentityKind::Group, drawn()), name, path }))
 }
 
-/// Parses GetGroup.
 pub(crate) fn get_group(input: GetGroupInput, _: &Namespace) -> Result<IdentityRequest<Page>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_group(&mut constraints, input.group_name);
@@ -51,7 +48,6 @@ pub(crate) fn get_group(input: GetGroupInput, _: &Namespace) -> Result<IdentityR
     Ok(IdentityRequest::new(group(&name)?, page))
 }
 
-/// Parses ListGroups.
 pub(crate) fn list_groups(input: ListGroupsInput, _: &Namespace) -> Result<IdentityRequest<ListedUnder>, ApiError> {
     let mut constraints = Constraints::default();
     let asked = take_under(&mut constraints, input.path_prefix, input.max_items, input.marker);
@@ -59,7 +55,6 @@ pub(crate) fn list_groups(input: ListGroupsInput, _: &Namespace) -> Result<Ident
     Ok(IdentityRequest::new(Entity::Account, asked))
 }
 
-/// Parses UpdateGroup.
 pub(crate) fn update_group(input: UpdateGroupInput, _: &Namespace) -> Result<IdentityRequest<RenamedGroup>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_group(&mut constraints, input.group_name);
@@ -73,7 +68,6 @@ pub(crate) fn update_group(input: UpdateGroupInput, _: &Namespace) -> Result<Ide
     Ok(IdentityRequest::new(group(&name)?, asked))
 }
 
-/// Parses DeleteGroup.
 pub(crate) fn delete_group(input: DeleteGroupInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_group(&mut constraints, input.group_name);
@@ -81,7 +75,6 @@ pub(crate) fn delete_group(input: DeleteGroupInput, _: &Namespace) -> Result<Ide
     Ok(IdentityRequest::new(group(&name)?, ()))
 }
 
-/// Parses AddUserToGroup.
 pub(crate) fn add_user_to_group(
     input: AddUserToGroupInput,
     _: &Namespace,
@@ -89,7 +82,6 @@ pub(crate) fn add_user_to_group(
     membership(input.group_name, input.user_name)
 }
 
-/// Parses RemoveUserFromGroup.
 pub(crate) fn remove_user_from_group(
     input: RemoveUserFromGroupInput,
     _: &Namespace,
@@ -105,7 +97,6 @@ fn membership(group_name: Option<String>, user: Option<String>) -> Result<Identi
     Ok(IdentityRequest::new(group(&name)?, Membership { user: super::user_name(&user)? }))
 }
 
-/// Parses ListGroupsForUser.
 pub(crate) fn list_groups_for_user(
     input: ListGroupsForUserInput,
     _: &Namespace,

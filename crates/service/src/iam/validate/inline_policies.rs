@@ -1,4 +1,4 @@
-//! Inline policies of users, groups and roles.
+//! Parsing of operations on the inline policies of users, groups and roles.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ use crate::iam::messages::{
     PutRolePolicyInput, PutUserPolicyInput,
 };
 
-/// An inline policy that is to be.
+/// An inline policy to create or replace.
 #[derive(Debug)]
 pub(crate) struct InlinePut {
     pub(crate) name: PolicyName,
     pub(crate) document: Arc<str>,
 }
 
-/// An inline policy.
+/// The name of an inline policy.
 #[derive(Debug)]
 pub(crate) struct InlineNamed {
     pub(crate) name: PolicyName,

@@ -1,4 +1,4 @@
-//! Passwords of users.
+//! Parsing of IAM login profile (user password) operations.
 
 use types::ApiError;
 
@@ -6,7 +6,7 @@ use super::Constraints;
 use super::target::{Entity, IdentityRequest};
 use super::users::{take_user_or_caller, user_or_caller};
 
-/// Parses a request on the password of a user, or of the caller if it names none.
+/// Parses a request for a user's login profile. The user defaults to the caller.
 pub(crate) fn on_login_profile<T>(user_name: Option<String>, asked: T) -> Result<IdentityRequest<T>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user_or_caller(&mut constraints, user_name);
@@ -15,7 +15,7 @@ pub(crate) fn on_login_profile<T>(user_name: Option<String>, asked: T) -> Result
     Ok(IdentityRequest::new(entity, asked))
 }
 
-/// The members of a request that sets a password.
+/// The fields of a request that sets a password.
 #[derive(Default)]
 pub(crate) struct PasswordAsked {
     /// The hash of the new password.

@@ -1,4 +1,4 @@
-//! Managed policies, their versions, their attachments, and the identities that they bound.
+//! Parsing of operations on managed policies: versions, attachments and permissions boundaries.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::pipeline::validate::Pattern;
 const OLD_VERSION: &str = "Policy document must be version 2012-10-17 or greater.";
 const NO_ARN: &str = "Invalid ARN:  Could not be parsed!";
 
-/// The path of a managed policy has no other characters than its name.
+/// A managed policy's path allows the same characters as its name.
 const POLICY_PATH: Pattern = Pattern { shown: r"((/[A-Za-z0-9\.,\+@=_-]+)*)/", matches: is_policy_path };
 const VERSION: Pattern = Pattern { shown: r"v[1-9][0-9]*(\.[A-Za-z0-9-]*)?", matches: is_version };
 
@@ -47,7 +47,6 @@ fn is_version(text: &str) -> bool {
         && suffix.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
-/// A managed policy that is to be.
 #[derive(Debug)]
 pub(crate) struct NewPolicyAsked {
     pub(crate) id: UniqueId,
@@ -58,23 +57,21 @@ pub(crate) struct NewPolicyAsked {
     pub(crate) tags: Vec<Tag>,
 }
 
-/// A version that is to be.
 #[derive(Debug)]
 pub(crate) struct NewVersion {
     pub(crate) document: Arc<str>,
     pub(crate) set_default: bool,
 }
 
-/// A version of a policy.
 #[derive(Debug)]
 pub(crate) struct VersionAsked {
-    /// As the caller wrote it.
+    /// The version ID as given in the request.
     pub(crate) given: String,
-    /// `None` for a number that no version has.
+    /// `None` if the ID is not a possible version number.
     pub(crate) number: Option<u32>,
 }
 
-/// A listing of managed policies.
+/// The parameters of ListPolicies.
 #[derive(Debug)]
 pub(crate) struct ListedPolicies {
     pub(crate) page: Page,
@@ -85,43 +82,39 @@ pub(crate) struct ListedPolicies {
     pub(crate) usage: Option<Usage>,
 }
 
-/// The way in which an identity has a policy.
+/// Whether a policy is attached to an identity or is its permissions boundary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Usage {
-    /// Attached.
     Permissions,
-    /// As a boundary.
     Boundary,
 }
 
-/// A listing of the identities that a policy concerns.
+/// The parameters of ListEntitiesForPolicy.
 #[derive(Debug)]
 pub(crate) struct ListedHolders {
     pub(crate) page: Page,
     pub(crate) path_prefix: String,
-    /// One kind alone.
+    /// Restricts the listing to one kind of identity.
     pub(crate) kind: Option<IdentityKind>,
     pub(crate) usage: Option<Usage>,
 }
 
-/// A listing of the policies that are attached to an identity.
+/// The parameters for listing the policies attached to an identity.
 #[derive(Debug)]
 pub(crate) struct ListedAttachments {
     pub(crate) page: Page,
     pub(crate) path_prefix: String,
 }
 
-/// A managed policy that a request attaches to an identity, or detaches.
+/// A managed policy to attach to or detach from an identity.
 #[derive(Debug)]
 pub(crate) struct AttachedAsked {
     pub(crate) policy_arn: String,
-    /// Attached, or as a boundary.
     pub(crate) usage: Usage,
 }
 
 const USAGES: &[(&str, Usage)] = &[("PermissionsPolicy", Usage::Permissions), ("PermissionsBoundary", Usage::Boundary)];
 
-/// Parses CreatePolicy.
 pub(crate) fn create_policy(
     input: CreatePolicyInput,
     _: &Namespace,
@@ -150,7 +143,7 @@ pub(crate) fn create_policy(
     Ok(IdentityRequest::new(entity, asked))
 }
 
-/// Reads a managed policy. AWS demands the version of the language in which variables are variables.
+/// Validates a managed policy. AWS requires policy language version 2012-10-17, which supports policy variables.
 fn managed_document(text: String) -> Result<Arc<str>, ApiError> {
     let (text, policy) = read_document(text, Kind::Identity)?;
     match policy.version() {
@@ -200,7 +193,6 @@ named_versions! {
     set_default_policy_version(SetDefaultPolicyVersionInput);
 }
 
-/// Parses ListPolicies.
 pub(crate) fn list_policies(
     input: ListPoliciesInput,
     _: &Namespace,
@@ -226,7 +218,6 @@ fn take_policy_path_prefix(constraints: &mut Constraints, given: Option<String>)
     given.unwrap_or_else(|| "/".to_owned())
 }
 
-/// Parses CreatePolicyVersion.
 pub(crate) fn create_policy_version(
     input: CreatePolicyVersionInput,
     _: &Namespace,
@@ -239,7 +230,6 @@ pub(crate) fn create_policy_version(
     Ok(IdentityRequest::new(policy(&arn), NewVersion { document: managed_document(text)?, set_default }))
 }
 
-/// Parses ListPolicyVersions.
 pub(crate) fn list_policy_versions(
     input: ListPolicyVersionsInput,
     _: &Namespace,
@@ -251,12 +241,11 @@ pub(crate) fn list_policy_versions(
     Ok(IdentityRequest::new(policy(&arn), page))
 }
 
-/// Parses ListEntitiesForPolicy.
 pub(crate) fn list_entities_for_policy(
     input: ListEntitiesForPolicyInput,
     _: &Namespace,
 ) -> Result<IdentityRequest<ListedHolders>, ApiError> {
-    /// AWS's words for the kinds of holders. The last two kinds do not exist here, so they list nobody.
+    /// AWS's entity types. The last two never hold a policy here, so they match nothing.
     const KINDS: &[(&str, IdentityKind)] = &[
         ("User", IdentityKind::User),
         ("Role", IdentityKind::Role),
@@ -331,7 +320,6 @@ attachments! {
     take_role, role, role_name: list_attached_role_policies(ListAttachedRolePoliciesInput);
 }
 
-/// Parses DeleteUserPermissionsBoundary.
 pub(crate) fn delete_user_permissions_boundary(
     input: DeleteUserPermissionsBoundaryInput,
     _: &Namespace,
@@ -342,7 +330,6 @@ pub(crate) fn delete_user_permissions_boundary(
     Ok(IdentityRequest::new(user(&name)?, ()))
 }
 
-/// Parses DeleteRolePermissionsBoundary.
 pub(crate) fn delete_role_permissions_boundary(
     input: DeleteRolePermissionsBoundaryInput,
     _: &Namespace,
@@ -353,7 +340,6 @@ pub(crate) fn delete_role_permissions_boundary(
     Ok(IdentityRequest::new(role(&name)?, ()))
 }
 
-/// The refusal for a version that does not exist.
 pub(crate) fn no_such_version(arn: &str, version: &str) -> ApiError {
     let text = format!("Policy {arn} version {version} does not exist or is not attachable.");
     ApiError::new(ErrorCode::NoSuchEntity, text)

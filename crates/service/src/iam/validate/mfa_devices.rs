@@ -1,4 +1,4 @@
-//! MFA devices.
+//! Parsing of IAM MFA device operations.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,10 +16,9 @@ use crate::iam::messages::{
 use crate::sts::mfa::draw_seed;
 use crate::sts::validate::{SERIAL, SERIAL_CHARS, take_digits};
 
-/// Characters of the name of a device, so that its ARN fits.
+/// The allowed length of a device name, limited so that its ARN fits.
 const NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=128;
 
-/// A device that is to be.
 pub(crate) struct NewMfaDeviceAsked {
     pub(crate) name: String,
     pub(crate) serial: Arc<str>,
@@ -33,7 +32,7 @@ impl fmt::Debug for NewMfaDeviceAsked {
     }
 }
 
-/// A device with two codes that it has shown one after the other.
+/// A device and two consecutive codes from it.
 pub(crate) struct TwoCodes {
     pub(crate) serial: Arc<str>,
     pub(crate) first: u32,
@@ -46,24 +45,22 @@ impl fmt::Debug for TwoCodes {
     }
 }
 
-/// A device by its serial number.
+/// A device's serial number.
 #[derive(Debug)]
 pub(crate) struct MfaDeviceAsked(pub(crate) Arc<str>);
 
-/// A page of the devices of the account.
+/// The parameters of ListVirtualMFADevices.
 #[derive(Debug)]
 pub(crate) struct ListedMfaDevices {
     pub(crate) page: Page,
-    /// Lists only devices that belong to a user, or only the others.
+    /// If set, lists only assigned devices (`true`) or only unassigned ones (`false`).
     pub(crate) assigned: Option<bool>,
 }
 
-/// The refusal for a device that does not exist.
 pub(crate) fn no_such_device(serial: &str) -> ApiError {
     ApiError::new(ErrorCode::NoSuchEntity, format!("MFA Device with serial number {serial} does not exist."))
 }
 
-/// Parses CreateVirtualMFADevice.
 pub(crate) fn create_virtual_mfa_device(
     input: CreateVirtualMFADeviceInput,
     namespace: &Namespace,
@@ -82,7 +79,6 @@ pub(crate) fn create_virtual_mfa_device(
     Ok(IdentityRequest::new(Entity::MfaDevice(serial), asked))
 }
 
-/// Parses DeleteVirtualMFADevice.
 pub(crate) fn delete_virtual_mfa_device(
     input: DeleteVirtualMFADeviceInput,
     _: &Namespace,
@@ -93,7 +89,6 @@ pub(crate) fn delete_virtual_mfa_device(
     Ok(IdentityRequest::new(Entity::MfaDevice(serial.clone()), MfaDeviceAsked(serial.into())))
 }
 
-/// Parses EnableMFADevice.
 pub(crate) fn enable_mfa_device(
     input: EnableMFADeviceInput,
     _: &Namespace,
@@ -101,7 +96,6 @@ pub(crate) fn enable_mfa_device(
     two_codes(input.user_name, input.serial_number, input.authentication_code1, input.authentication_code2)
 }
 
-/// Parses ResyncMFADevice.
 pub(crate) fn resync_mfa_device(
     input: ResyncMFADeviceInput,
     _: &Namespace,
@@ -124,7 +118,6 @@ fn two_codes(
     Ok(IdentityRequest::new(user(&name)?, TwoCodes { serial, first, second }))
 }
 
-/// Parses DeactivateMFADevice.
 pub(crate) fn deactivate_mfa_device(
     input: DeactivateMFADeviceInput,
     _: &Namespace,
@@ -136,7 +129,6 @@ pub(crate) fn deactivate_mfa_device(
     Ok(IdentityRequest::new(user_or_caller(name)?, MfaDeviceAsked(serial.into())))
 }
 
-/// Parses ListMFADevices.
 pub(crate) fn list_mfa_devices(input: ListMFADevicesInput, _: &Namespace) -> Result<IdentityRequest<Page>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user_or_caller(&mut constraints, input.user_name);
@@ -145,7 +137,6 @@ pub(crate) fn list_mfa_devices(input: ListMFADevicesInput, _: &Namespace) -> Res
     Ok(IdentityRequest::new(user_or_caller(name)?, page))
 }
 
-/// Parses ListVirtualMFADevices.
 pub(crate) fn list_virtual_mfa_devices(
     input: ListVirtualMFADevicesInput,
     _: &Namespace,
@@ -158,14 +149,12 @@ pub(crate) fn list_virtual_mfa_devices(
     Ok(IdentityRequest::new(Entity::Account, ListedMfaDevices { page, assigned: assigned.flatten() }))
 }
 
-/// Parses TagMFADevice.
 pub(crate) fn tag_mfa_device(input: TagMFADeviceInput, _: &Namespace) -> Result<IdentityRequest<Vec<Tag>>, ApiError> {
     let request = about(input.serial_number, |constraints| tags::take(constraints, input.tags))?;
     tags::check(&request)?;
     Ok(request)
 }
 
-/// Parses UntagMFADevice.
 pub(crate) fn untag_mfa_device(
     input: UntagMFADeviceInput,
     _: &Namespace,
@@ -173,7 +162,6 @@ pub(crate) fn untag_mfa_device(
     about(input.serial_number, |constraints| tags::take_keys(constraints, input.tag_keys))
 }
 
-/// Parses ListMFADeviceTags.
 pub(crate) fn list_mfa_device_tags(
     input: ListMFADeviceTagsInput,
     _: &Namespace,
@@ -181,7 +169,7 @@ pub(crate) fn list_mfa_device_tags(
     about(input.serial_number, |constraints| take_page(constraints, input.max_items, input.marker))
 }
 
-/// A request whose subject is a device.
+/// Parses a request that targets a device.
 fn about<T>(serial: Option<String>, take: impl FnOnce(&mut Constraints) -> T) -> Result<IdentityRequest<T>, ApiError> {
     let mut constraints = Constraints::default();
     let serial = take_serial(&mut constraints, serial);

@@ -1,8 +1,8 @@
-//! Parsing of the operations on users, groups, roles and policies.
+//! Parsing of IAM operations on users, groups, roles and policies.
 //!
-//! Errors come in AWS's order: constraints of the shapes, all of them together; then rules between members, such as
-//! those on tags; then policies. Checks that depend on the state come later, in the use cases. Ids and access keys are
-//! drawn here, so that a request which is decided again makes the same ones.
+//! Errors are reported in AWS's order: all field constraints together, then cross-field rules such as those for tags,
+//! then policy documents. Checks that depend on the state run later, in the use cases. IDs and access keys are
+//! generated here, so that they stay the same when a request is planned again.
 
 pub(crate) mod access_keys;
 mod certificates;
@@ -85,20 +85,15 @@ pub(crate) use tags::{
 pub(crate) use target::{Entity, IdentityRequest};
 pub(crate) use users::{NewUserAsked, RenamedUser, create_user, delete_user, get_user, list_users, update_user};
 
-/// Seconds of a role's longest session: the range, and the default where the request does not say.
+/// The allowed range and the default of a role's maximum session duration, in seconds.
 const SESSION_SECS: std::ops::RangeInclusive<i64> = 3_600..=43_200;
 const DEFAULT_SESSION_SECS: u32 = 3_600;
-/// Characters of an ARN of IAM.
 pub(crate) const ARN_CHARS: std::ops::RangeInclusive<usize> = 20..=2_048;
-/// Characters of the name of a user in requests, which is longer than any user's.
+/// The allowed length of a user name in a request. It exceeds the limit for creating a user.
 const USER_NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=128;
-/// Characters of a policy in a request.
 const DOCUMENT_CHARS: std::ops::RangeInclusive<usize> = 1..=131_072;
-/// Characters of the description of a role or a policy.
 const DESCRIPTION_CHARS: std::ops::RangeInclusive<usize> = 0..=1_000;
-/// Characters of a marker.
 const MARKER_CHARS: std::ops::RangeInclusive<usize> = 1..=320;
-/// Entries of a page.
 const PAGE_ENTRIES: std::ops::RangeInclusive<i64> = 1..=1_000;
 const DEFAULT_PAGE_ENTRIES: usize = 100;
 
@@ -124,16 +119,16 @@ pub(crate) fn is_of_names(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_+=,.@-".contains(&byte))
 }
 
-/// A page of a listing as it was asked for.
+/// Pagination parameters.
 #[derive(Debug)]
 pub(crate) struct Page {
     /// 1 to 1,000.
     pub(crate) limit: usize,
-    /// From the page before.
+    /// The marker returned with the previous page.
     pub(crate) marker: Option<String>,
 }
 
-/// A page of those whose paths begin in a certain way.
+/// Pagination parameters with a path prefix filter.
 #[derive(Debug)]
 pub(crate) struct ListedUnder {
     pub(crate) page: Page,
@@ -169,7 +164,7 @@ fn take_path_prefix(constraints: &mut Constraints, path_prefix: Option<String>) 
     path_prefix.unwrap_or_else(|| "/".to_owned())
 }
 
-/// Takes a name of so many characters, and gives it back as text where it fits.
+/// Checks the length and pattern of a required name, and returns it unparsed.
 fn take_name(
     constraints: &mut Constraints,
     member: &str,
@@ -194,7 +189,7 @@ fn take_arn(constraints: &mut Constraints, member: &str, given: Option<String>) 
     constraints.required(member, given, ARN_CHARS)
 }
 
-/// Returns whether a text has all parts of an ARN. Region and account may be empty.
+/// Returns whether a string has all the components of an ARN. The region and account may be empty.
 pub(crate) fn is_arn(text: &str) -> bool {
     let mut parts = text.splitn(6, ':');
     let ["arn", partition, service, _, _, resource] = std::array::from_fn(|_| parts.next().unwrap_or_default()) else {
@@ -219,7 +214,7 @@ fn take_description(constraints: &mut Constraints, given: Option<&String>) {
 macro_rules! names {
     ($($function:ident = $name:ident, $what:literal;)+) => {
         $(
-            /// Parses the name of an existing identity. A name that no identity can have is answered as "not found".
+            /// Parses the name of an existing identity. An invalid name is reported as "not found".
             fn $function(name: &str) -> Result<$name, ApiError> {
                 $name::parse(name).map_err(|_| no_such($what, name))
             }
@@ -233,22 +228,19 @@ names! {
     role_name = RoleName, "role";
 }
 
-/// The refusal for a user, a group or a role that does not exist.
 pub(crate) fn no_such(kind: &str, name: impl std::fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::NoSuchEntity, format!("The {kind} with name {name} cannot be found."))
 }
 
-/// The refusal for a managed policy that does not exist.
 pub(crate) fn no_such_policy(arn: &str) -> ApiError {
     ApiError::new(ErrorCode::NoSuchEntity, format!("Policy {arn} does not exist or is not attachable."))
 }
 
-/// The name of what is new, which its constraints have been held against.
+/// Parses the name of a new entity, after its constraints have been checked.
 fn new_name<N, E>(name: &str, parse: impl FnOnce(&str) -> Result<N, E>) -> Result<N, ApiError> {
     parse(name).map_err(|_| ApiError::new(ErrorCode::InvalidInput, "The specified value for a name is invalid."))
 }
 
-/// The refusal for a client certificate that is not bound.
 pub(crate) fn no_such_certificate(uri: &str) -> ApiError {
     ApiError::new(ErrorCode::NoSuchEntity, format!("The client certificate {uri} is not bound."))
 }
@@ -261,12 +253,12 @@ fn path(given: Option<&String>) -> Result<IamPath, ApiError> {
     given.map_or_else(|| Ok(IamPath::root()), |path| new_name(path, IamPath::parse))
 }
 
-/// Parses a policy to find its faults; the text is kept as it is.
+/// Validates a policy document and returns its text unchanged.
 fn document(text: String, kind: Kind) -> Result<Arc<str>, ApiError> {
     read_document(text, kind).map(|(text, _)| text)
 }
 
-/// The text of a policy, and the policy itself.
+/// Parses a policy document and returns both the text and the policy.
 fn read_document(text: String, kind: Kind) -> Result<(Arc<str>, Policy), ApiError> {
     if text.len() > limits::IAM_POLICY_BYTES {
         let most = limits::IAM_POLICY_BYTES;
@@ -284,7 +276,7 @@ fn read_document(text: String, kind: Kind) -> Result<(Arc<str>, Policy), ApiErro
     }
 }
 
-/// 17 bytes for an id.
+/// Returns random bytes for a unique ID.
 fn drawn() -> [u8; 17] {
     key_service::random()
 }

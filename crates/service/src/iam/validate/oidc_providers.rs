@@ -1,4 +1,4 @@
-//! Identity providers.
+//! Parsing of IAM OpenID Connect provider operations.
 
 use std::sync::Arc;
 
@@ -15,9 +15,9 @@ use crate::iam::messages::{
 };
 use crate::sts::web_identity::Keys;
 
-/// Characters of an issuer, and of an audience.
+/// The allowed length of an issuer URL or a client ID.
 const URL_CHARS: std::ops::RangeInclusive<usize> = 1..=255;
-/// Hexadecimal digits of a SHA-1 digest.
+/// The length of a SHA-1 digest in hexadecimal.
 const THUMBPRINT_CHARS: std::ops::RangeInclusive<usize> = 40..=40;
 const SCHEME: &str = "https://";
 
@@ -29,16 +29,15 @@ pub(crate) struct KeySource {
     pub(crate) authorities: Option<Arc<str>>,
 }
 
-/// The API server that is to review the tokens of a provider.
+/// The Kubernetes API server that reviews a provider's tokens.
 #[derive(Debug)]
 pub(crate) struct ApiServerAsked {
-    /// Without a slash at its end.
+    /// The URL, without a trailing slash.
     pub(crate) server: Arc<str>,
     pub(crate) credential: Plaintext,
     pub(crate) authorities: Option<Arc<str>>,
 }
 
-/// A provider that is to be.
 #[derive(Debug)]
 pub(crate) struct NewProviderAsked {
     pub(crate) arn: Arc<str>,
@@ -50,20 +49,18 @@ pub(crate) struct NewProviderAsked {
     pub(crate) tags: Vec<Tag>,
 }
 
-/// An audience that comes or goes.
+/// A client ID to add or remove.
 #[derive(Debug)]
 pub(crate) struct ClientId(pub(crate) Arc<str>);
 
-/// All thumbprints that a provider is to have.
+/// The thumbprints that replace a provider's current list.
 #[derive(Debug)]
 pub(crate) struct Thumbprints(pub(crate) Vec<Arc<str>>);
 
-/// The refusal for a provider that does not exist.
 pub(crate) fn no_such_provider(arn: &str) -> ApiError {
     ApiError::new(ErrorCode::NoSuchEntity, format!("OpenIDConnect Provider not found for arn {arn}"))
 }
 
-/// Parses CreateOpenIDConnectProvider.
 pub(crate) fn create_open_id_connect_provider(
     input: CreateOpenIDConnectProviderInput,
     namespace: &Namespace,
@@ -99,7 +96,7 @@ pub(crate) fn create_open_id_connect_provider(
     let asked = NewProviderAsked {
         arn: arn.as_str().into(),
         source: key_source(input.keys, input.keys_url, input.authorities)?,
-        // A provider has one form, whichever way it is made.
+        // Normalize: an issuer equal to the URL is the same as none.
         token_issuer: input.token_issuer.filter(|issuer| *issuer != url).map(Arc::from),
         url: url.into(),
         client_ids: unique,
@@ -109,7 +106,6 @@ pub(crate) fn create_open_id_connect_provider(
     Ok(IdentityRequest::new(Entity::OidcProvider(arn), asked))
 }
 
-/// Parses GetOpenIDConnectProvider.
 pub(crate) fn get_open_id_connect_provider(
     input: GetOpenIDConnectProviderInput,
     _: &Namespace,
@@ -117,7 +113,6 @@ pub(crate) fn get_open_id_connect_provider(
     about(input.open_id_connect_provider_arn, |_| ())
 }
 
-/// Parses DeleteOpenIDConnectProvider.
 pub(crate) fn delete_open_id_connect_provider(
     input: DeleteOpenIDConnectProviderInput,
     _: &Namespace,
@@ -125,7 +120,6 @@ pub(crate) fn delete_open_id_connect_provider(
     about(input.open_id_connect_provider_arn, |_| ())
 }
 
-/// Parses ListOpenIDConnectProviders.
 pub(crate) fn list_open_id_connect_providers(
     _: ListOpenIDConnectProvidersInput,
     _: &Namespace,
@@ -133,7 +127,6 @@ pub(crate) fn list_open_id_connect_providers(
     Ok(IdentityRequest::new(Entity::Account, ()))
 }
 
-/// Parses AddClientIDToOpenIDConnectProvider.
 pub(crate) fn add_client_id_to_open_id_connect_provider(
     input: AddClientIDToOpenIDConnectProviderInput,
     _: &Namespace,
@@ -141,7 +134,6 @@ pub(crate) fn add_client_id_to_open_id_connect_provider(
     about(input.open_id_connect_provider_arn, |constraints| take_client_id(constraints, input.client_id))
 }
 
-/// Parses RemoveClientIDFromOpenIDConnectProvider.
 pub(crate) fn remove_client_id_from_open_id_connect_provider(
     input: RemoveClientIDFromOpenIDConnectProviderInput,
     _: &Namespace,
@@ -149,7 +141,6 @@ pub(crate) fn remove_client_id_from_open_id_connect_provider(
     about(input.open_id_connect_provider_arn, |constraints| take_client_id(constraints, input.client_id))
 }
 
-/// Parses UpdateOpenIDConnectProviderThumbprint.
 pub(crate) fn update_open_id_connect_provider_thumbprint(
     input: UpdateOpenIDConnectProviderThumbprintInput,
     _: &Namespace,
@@ -162,7 +153,6 @@ pub(crate) fn update_open_id_connect_provider_thumbprint(
     })
 }
 
-/// Parses UpdateOpenIDConnectProviderKeys.
 pub(crate) fn update_open_id_connect_provider_keys(
     input: UpdateOpenIDConnectProviderKeysInput,
     _: &Namespace,
@@ -172,7 +162,6 @@ pub(crate) fn update_open_id_connect_provider_keys(
     Ok(IdentityRequest::new(request.entity, source?))
 }
 
-/// Parses UpdateOpenIDConnectProviderTokenReview.
 pub(crate) fn update_open_id_connect_provider_token_review(
     input: UpdateOpenIDConnectProviderTokenReviewInput,
     _: &Namespace,
@@ -202,7 +191,6 @@ pub(crate) fn update_open_id_connect_provider_token_review(
     Ok(IdentityRequest::new(request.entity, Some(asked)))
 }
 
-/// Parses TagOpenIDConnectProvider.
 pub(crate) fn tag_open_id_connect_provider(
     input: TagOpenIDConnectProviderInput,
     _: &Namespace,
@@ -212,7 +200,6 @@ pub(crate) fn tag_open_id_connect_provider(
     Ok(request)
 }
 
-/// Parses UntagOpenIDConnectProvider.
 pub(crate) fn untag_open_id_connect_provider(
     input: UntagOpenIDConnectProviderInput,
     _: &Namespace,
@@ -220,7 +207,6 @@ pub(crate) fn untag_open_id_connect_provider(
     about(input.open_id_connect_provider_arn, |constraints| tags::take_keys(constraints, input.tag_keys))
 }
 
-/// Parses ListOpenIDConnectProviderTags.
 pub(crate) fn list_open_id_connect_provider_tags(
     input: ListOpenIDConnectProviderTagsInput,
     _: &Namespace,
@@ -228,7 +214,7 @@ pub(crate) fn list_open_id_connect_provider_tags(
     about(input.open_id_connect_provider_arn, |constraints| take_page(constraints, input.max_items, input.marker))
 }
 
-/// A request on a provider that has to be there.
+/// Parses a request that targets an existing provider.
 fn about<T>(arn: Option<String>, take: impl FnOnce(&mut Constraints) -> T) -> Result<IdentityRequest<T>, ApiError> {
     let mut constraints = Constraints::default();
     let arn = take_arn(&mut constraints, "openIDConnectProviderArn", arn);
@@ -247,7 +233,7 @@ fn take_thumbprints(constraints: &mut Constraints, given: Vec<String>) -> Vec<Ar
     given.into_iter().map(Arc::from).collect()
 }
 
-/// Reads the source of a provider's keys. A provider whose tokens could never be verified is refused.
+/// Validates the source of a provider's keys, rejecting a provider whose tokens could never be verified.
 fn key_source(
     keys: Option<String>,
     keys_url: Option<String>,
@@ -280,7 +266,7 @@ fn is_url(text: &str) -> bool {
     text.strip_prefix(SCHEME).is_some_and(is_address)
 }
 
-/// Returns whether the text is a host and a path, without characters that could be read in two ways.
+/// Returns whether the string is a host and path with no ambiguous characters.
 fn is_address(rest: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/:%[]".contains(&byte);
     rest.bytes().all(is_plain) && rest.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'[')

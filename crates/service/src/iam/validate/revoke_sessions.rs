@@ -1,4 +1,4 @@
-//! The end of sessions.
+//! Parsing of the operations that revoke sessions.
 
 use types::{ApiError, Namespace};
 
@@ -8,7 +8,6 @@ use super::target::IdentityRequest;
 use super::users::{take_user, user};
 use crate::iam::messages::{RevokeRoleSessionsInput, RevokeUserSessionsInput};
 
-/// Parses RevokeRoleSessions.
 pub(crate) fn revoke_role_sessions(
     input: RevokeRoleSessionsInput,
     _: &Namespace,
@@ -19,7 +18,6 @@ pub(crate) fn revoke_role_sessions(
     Ok(IdentityRequest::new(role(&name)?, ()))
 }
 
-/// Parses RevokeUserSessions.
 pub(crate) fn revoke_user_sessions(
     input: RevokeUserSessionsInput,
     _: &Namespace,

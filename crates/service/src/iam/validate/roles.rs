@@ -1,4 +1,4 @@
-//! Roles.
+//! Parsing of IAM role operations.
 
 use std::sync::Arc;
 
@@ -15,7 +15,6 @@ use crate::iam::messages::{
     UpdateRoleDescriptionInput, UpdateRoleInput,
 };
 
-/// A role that is to be.
 #[derive(Debug)]
 pub(crate) struct NewRoleAsked {
     pub(crate) id: UniqueId,
@@ -24,20 +23,18 @@ pub(crate) struct NewRoleAsked {
     pub(crate) trust: Arc<str>,
     pub(crate) description: Option<Arc<str>>,
     pub(crate) max_session_secs: u32,
-    /// The ARN of the policy that bounds it.
+    /// The ARN of the permissions boundary.
     pub(crate) boundary: Option<String>,
     pub(crate) tags: Vec<Tag>,
 }
 
-/// The changes of a role.
 #[derive(Debug)]
 pub(crate) struct ChangedRole {
-    /// Empty for none.
+    /// An empty string removes the description.
     pub(crate) description: Option<Arc<str>>,
     pub(crate) max_session_secs: Option<u32>,
 }
 
-/// Parses CreateRole.
 pub(crate) fn create_role(input: CreateRoleInput, _: &Namespace) -> Result<IdentityRequest<NewRoleAsked>, ApiError> {
     let mut constraints = Constraints::default();
     take_path(&mut constraints, "path", input.path.as_ref());
@@ -63,12 +60,10 @@ pub(crate) fn create_role(input: CreateRoleInput, _: &Namespace) -> Result<Ident
     Ok(IdentityRequest::new(Entity::NewRole(path, name), asked))
 }
 
-/// Parses GetRole.
 pub(crate) fn get_role(input: GetRoleInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
     named(input.role_name)
 }
 
-/// Parses DeleteRole.
 pub(crate) fn delete_role(input: DeleteRoleInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
     named(input.role_name)
 }
@@ -80,7 +75,6 @@ fn named(name: Option<String>) -> Result<IdentityRequest<()>, ApiError> {
     Ok(IdentityRequest::new(role(&name)?, ()))
 }
 
-/// Parses ListRoles.
 pub(crate) fn list_roles(input: ListRolesInput, _: &Namespace) -> Result<IdentityRequest<ListedUnder>, ApiError> {
     let mut constraints = Constraints::default();
     let asked = take_under(&mut constraints, input.path_prefix, input.max_items, input.marker);
@@ -88,7 +82,6 @@ pub(crate) fn list_roles(input: ListRolesInput, _: &Namespace) -> Result<Identit
     Ok(IdentityRequest::new(Entity::Account, asked))
 }
 
-/// Parses UpdateRole.
 pub(crate) fn update_role(input: UpdateRoleInput, _: &Namespace) -> Result<IdentityRequest<ChangedRole>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_role(&mut constraints, input.role_name);
@@ -99,7 +92,6 @@ pub(crate) fn update_role(input: UpdateRoleInput, _: &Namespace) -> Result<Ident
     Ok(IdentityRequest::new(role(&name)?, asked))
 }
 
-/// Parses UpdateRoleDescription.
 pub(crate) fn update_role_description(
     input: UpdateRoleDescriptionInput,
     _: &Namespace,
@@ -115,7 +107,6 @@ pub(crate) fn update_role_description(
     Ok(IdentityRequest::new(role(&name)?, asked))
 }
 
-/// Parses UpdateAssumeRolePolicy.
 pub(crate) fn update_assume_role_policy(
     input: UpdateAssumeRolePolicyInput,
     _: &Namespace,

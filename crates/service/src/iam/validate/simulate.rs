@@ -1,4 +1,4 @@
-//! Simulations of policies, and the counts of an account.
+//! Parsing of policy simulation operations and GetAccountSummary.
 
 use policy::{Kind, Policy};
 use types::{ApiError, ErrorCode, Namespace};
@@ -10,14 +10,14 @@ use crate::iam::messages::{
     GetContextKeysForPrincipalPolicyInput, SimulateCustomPolicyInput, SimulatePrincipalPolicyInput,
 };
 
-/// Actions of one simulation, and the resources that each is held against. They are ours: AWS's model has no bound.
+/// The maximum numbers of actions and resources in a simulation. These limits are ours; AWS's model has none.
 const ACTIONS: usize = 1_000;
 const RESOURCES: usize = 1_000;
-/// Policies of one simulation. It is ours too.
+/// The maximum number of policies in a simulation. This limit is also ours.
 const POLICIES: usize = 100;
-/// Actions times resources of one simulation.
+/// The maximum number of action and resource pairs in a simulation.
 const COMBINATIONS: usize = 10_000;
-/// Keys of conditions, and values of one.
+/// The maximum number of condition keys, and of values per key.
 const ENTRIES: usize = 200;
 const VALUES: usize = 200;
 
@@ -26,29 +26,30 @@ const NO_EXCLUSION: &str = "No policy can be left out of a simulation.";
 const ONE_BOUNDARY: &str = "A permissions boundary is one policy.";
 const TOO_MANY: &str = "The simulation has more pairs of an action and a resource than one can have.";
 
-/// A simulation. Its policies are texts still: to read all that fit into a request takes many turns.
+/// The parameters of a simulation. Policies are not parsed yet, because parsing as many as fit in a request takes many
+/// time slices.
 #[derive(Debug)]
 pub(crate) struct Simulated {
-    /// The policies that the request brings along.
+    /// The policies supplied in the request.
     pub(crate) policies: Vec<String>,
     pub(crate) boundary: Option<String>,
     pub(crate) resource_policy: Option<String>,
     pub(crate) resource_owner: Option<String>,
     pub(crate) caller_arn: Option<String>,
     pub(crate) actions: Vec<String>,
-    /// `*` where the request names none.
+    /// Defaults to `*`.
     pub(crate) resources: Vec<String>,
     pub(crate) entries: Vec<ContextEntryInput>,
     pub(crate) page: Page,
 }
 
-/// Policies whose condition keys are asked for. They are texts still, as those of [`Simulated`].
+/// The policies whose condition keys are requested. As in [`Simulated`], they are not parsed yet.
 #[derive(Debug)]
 pub(crate) struct GivenPolicies {
     pub(crate) policies: Vec<String>,
 }
 
-/// The members that both simulations have.
+/// The fields shared by both simulation operations.
 struct Common {
     policies: Option<Vec<String>>,
     boundaries: Option<Vec<String>>,
@@ -63,7 +64,6 @@ struct Common {
     marker: Option<String>,
 }
 
-/// Parses SimulateCustomPolicy.
 pub(crate) fn simulate_custom_policy(
     input: SimulateCustomPolicyInput,
     _: &Namespace,
@@ -93,7 +93,6 @@ pub(crate) fn simulate_custom_policy(
     Ok(IdentityRequest::new(Entity::Account, simulated))
 }
 
-/// Parses SimulatePrincipalPolicy.
 pub(crate) fn simulate_principal_policy(
     input: SimulatePrincipalPolicyInput,
     _: &Namespace,
@@ -121,7 +120,6 @@ pub(crate) fn simulate_principal_policy(
     Ok(IdentityRequest::new(Entity::Source(source), simulated))
 }
 
-/// Parses GetContextKeysForCustomPolicy.
 pub(crate) fn get_context_keys_for_custom_policy(
     input: GetContextKeysForCustomPolicyInput,
     _: &Namespace,
@@ -135,7 +133,6 @@ pub(crate) fn get_context_keys_for_custom_policy(
     Ok(IdentityRequest::new(Entity::Account, given))
 }
 
-/// Parses GetContextKeysForPrincipalPolicy.
 pub(crate) fn get_context_keys_for_principal_policy(
     input: GetContextKeysForPrincipalPolicyInput,
     _: &Namespace,
@@ -158,7 +155,6 @@ fn take_policies(constraints: &mut Constraints, member: &str, policies: &[String
     constraints.each(member, policies, DOCUMENT_CHARS, Some(&DOCUMENT));
 }
 
-/// Parses GetAccountSummary.
 pub(crate) fn get_account_summary(_: GetAccountSummaryInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
     Ok(IdentityRequest::new(Entity::Account, ()))
 }
@@ -218,7 +214,7 @@ impl Common {
     }
 }
 
-/// Reads a policy that is only looked at, and so has no bound of those that are kept.
+/// Parses a policy for a simulation. The size limit for stored policies does not apply.
 pub(crate) fn read_simulated(text: &str, kind: Kind) -> Result<Policy, ApiError> {
     Policy::parse(text, kind).map_err(|malformed| {
         let text = format!(

@@ -1,4 +1,4 @@
-//! Operations on things that the cluster never has.
+//! Parsing of IAM operations on resource types that never exist in a cluster.
 
 use api::{Absent, AbsentInput, NoneThere, Subject};
 use types::{ApiError, Namespace};
@@ -8,17 +8,17 @@ use super::roles::{role, take_role};
 use super::target::{Entity, IdentityRequest};
 use super::users::{take_user_or_caller, user_or_caller};
 
-/// Characters of a name of such a thing.
+/// The allowed length of such a resource's name.
 const NAME_CHARS: std::ops::RangeInclusive<usize> = 1..=2_048;
 
-/// A request for a thing that there never is.
+/// A request for a resource that never exists.
 #[derive(Debug)]
 pub(crate) struct AbsentAsked {
-    /// Absent for the only one of its subject, and for a list.
+    /// `None` for listings, and for resources of which the subject has at most one.
     pub(crate) name: Option<String>,
 }
 
-/// Parses an operation on a thing that the cluster never has.
+/// Parses an operation on a resource type that never exists in a cluster.
 pub(crate) fn on_absent(
     absent: &Absent,
     mut input: AbsentInput,
@@ -42,7 +42,7 @@ pub(crate) fn on_absent(
     Ok(IdentityRequest::new(entity?, AbsentAsked { name }))
 }
 
-/// The ARN that the thing would have. Some things are named by it.
+/// Returns the ARN that the resource would have. Some resources are already named by ARN.
 fn arn(kind: &str, name: &str, namespace: &Namespace) -> String {
     match name.starts_with("arn:") {
         true => name.to_owned(),
@@ -50,7 +50,7 @@ fn arn(kind: &str, name: &str, namespace: &Namespace) -> String {
     }
 }
 
-/// The name of a member as constraints show it: `sSHPublicKeyId`, as AWS has it too.
+/// Lowercases the first letter of a field name, as AWS does in validation errors: `sSHPublicKeyId`.
 fn in_camel_case(member: &str) -> String {
     let mut chars = member.chars();
     chars.next().map(|first| first.to_ascii_lowercase()).into_iter().chain(chars).collect()

@@ -1,4 +1,4 @@
-//! Tags of users, roles and managed policies.
+//! Parsing of tag operations on users, roles and managed policies.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ fn is_of_tags(text: &str) -> bool {
     text.chars().all(|c| c.is_alphanumeric() || c.is_whitespace() && !c.is_control() || "_.:/=+-@".contains(c))
 }
 
-/// Takes tags, with the constraints of their shapes.
+/// Extracts tags and checks their field constraints.
 pub(crate) fn take(constraints: &mut Constraints, given: Option<Vec<TagInput>>) -> Vec<Tag> {
     let Some(given) = given else {
         constraints.null("tags");
@@ -33,7 +33,7 @@ pub(crate) fn take(constraints: &mut Constraints, given: Option<Vec<TagInput>>) 
     };
     constraints.members("tags", Some(given.len()), 0..=limits::TAGS_PER_IDENTITY);
     let mut tags = Vec::new();
-    // A tag beyond the limit was reported already, whatever it says.
+    // Tags beyond the limit were already reported, so skip their contents.
     for (position, tag) in given.into_iter().take(limits::TAGS_PER_IDENTITY).enumerate() {
         let member = format!("tags.{}.member", position + 1);
         let key = constraints.required(&format!("{member}.key"), tag.key, 1..=limits::TAG_KEY_CHARS);
@@ -45,10 +45,10 @@ pub(crate) fn take(constraints: &mut Constraints, given: Option<Vec<TagInput>>) 
     tags
 }
 
-/// Checks the rules of a whole set of tags.
+/// Checks the rules that apply to the tags as a set.
 ///
 /// # Errors
-/// InvalidInput for a reserved key, or one that comes twice if case is ignored.
+/// InvalidInput for a reserved key, or for duplicate keys (ignoring case).
 pub(crate) fn check(tags: &[Tag]) -> Result<(), ApiError> {
     let mut keys = HashSet::new();
     for tag in tags {

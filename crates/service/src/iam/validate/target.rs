@@ -1,49 +1,42 @@
-//! The subjects of requests on identities.
+//! The targets of IAM requests.
 
 use std::ops::Deref;
 use std::sync::Arc;
 
 use types::{AccessKeyId, AccountId, GroupName, IamPath, PolicyName, RoleName, UserName};
 
-/// An identity, or something of one, as a request names it.
+/// An identity or related resource, as named in a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Entity {
-    /// A user.
     User(UserName),
-    /// The caller, where a request names no user.
+    /// The caller, if the request names no user.
     Caller,
-    /// A group.
     Group(GroupName),
-    /// A role.
     Role(RoleName),
-    /// A managed policy, by its ARN.
+    /// A managed policy, by ARN.
     Policy(String),
-    /// The user, group or role of that ARN, whose policies are simulated.
+    /// The ARN of the user, group or role whose policies are simulated.
     Source(String),
-    /// The one that has an access key.
+    /// The owner of an access key.
     HolderOf(AccessKeyId),
-    /// The one that a client certificate with this URI authenticates.
+    /// The principal to which a client certificate URI is bound.
     BoundTo(Arc<str>),
-    /// A user that is to be.
     NewUser(IamPath, UserName),
-    /// A group that is to be.
     NewGroup(IamPath, GroupName),
-    /// A role that is to be.
     NewRole(IamPath, RoleName),
-    /// A managed policy that is to be.
     NewPolicy(IamPath, PolicyName),
-    /// An MFA device, or one that is to be, by its ARN.
+    /// An existing or new MFA device, by ARN.
     MfaDevice(String),
-    /// An identity provider, or one that is to be, by its ARN.
+    /// An existing or new identity provider, by ARN.
     OidcProvider(String),
-    /// Something that no cluster has, by the ARN that it would have.
+    /// A resource of a type that never exists in a cluster, by the ARN that it would have.
     Absent(String),
-    /// Nothing in particular: listings and counts.
+    /// No specific entity. Used for listings and summaries.
     Account,
 }
 
 impl Entity {
-    /// The name of the subject in AWS's denials.
+    /// Returns the target's name as it appears in AWS's access denied messages.
     fn shown(&self) -> Option<String> {
         Some(match self {
             Self::User(name) | Self::NewUser(_, name) => format!("user {name}"),
@@ -58,7 +51,7 @@ impl Entity {
         })
     }
 
-    /// The ARN that a new user, group, role or policy will have; `None` for every other target.
+    /// Returns the ARN that a new user, group, role or policy will have, or `None` for any other target.
     pub(crate) fn future_arn(&self, account: AccountId) -> Option<String> {
         let (kind, path, name) = match self {
             Self::NewUser(path, name) => ("user", path, name.as_str()),
@@ -71,17 +64,16 @@ impl Entity {
     }
 }
 
-/// A request on an identity: its subject, and the members of the request.
+/// An IAM request: its target and its parameters.
 #[derive(Debug)]
 pub(crate) struct IdentityRequest<T> {
-    /// The subject.
     pub(crate) entity: Entity,
     shown: Option<String>,
     asked: T,
 }
 
 impl<T> IdentityRequest<T> {
-    /// The name of the subject in AWS's denials.
+    /// Returns the target's name as it appears in AWS's access denied messages.
     pub(crate) fn shown(&self) -> Option<&str> {
         self.shown.as_deref()
     }

@@ -1,4 +1,4 @@
-//! Users.
+//! Parsing of IAM user operations.
 
 use types::{ApiError, IamPath, IdentityKind, Namespace, Tag, UniqueId, UserName};
 
@@ -6,13 +6,12 @@ use super::target::{Entity, IdentityRequest};
 use super::{Constraints, ListedUnder, USER_NAME_CHARS, drawn, new_name, path, tags, take_arn, take_name, take_path};
 use crate::iam::messages::{CreateUserInput, DeleteUserInput, GetUserInput, ListUsersInput, UpdateUserInput};
 
-/// A user that is to be.
 #[derive(Debug)]
 pub(crate) struct NewUserAsked {
     pub(crate) id: UniqueId,
     pub(crate) name: UserName,
     pub(crate) path: IamPath,
-    /// The ARN of the policy that bounds it.
+    /// The ARN of the permissions boundary.
     pub(crate) boundary: Option<String>,
     pub(crate) tags: Vec<Tag>,
 }
@@ -24,7 +23,6 @@ pub(crate) struct RenamedUser {
     pub(crate) path: Option<IamPath>,
 }
 
-/// Parses CreateUser.
 pub(crate) fn create_user(input: CreateUserInput, _: &Namespace) -> Result<IdentityRequest<NewUserAsked>, ApiError> {
     let mut constraints = Constraints::default();
     take_path(&mut constraints, "path", input.path.as_ref());
@@ -39,7 +37,6 @@ pub(crate) fn create_user(input: CreateUserInput, _: &Namespace) -> Result<Ident
     Ok(IdentityRequest::new(entity, NewUserAsked { id, name, path, boundary, tags }))
 }
 
-/// Parses GetUser.
 pub(crate) fn get_user(input: GetUserInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user_or_caller(&mut constraints, input.user_name);
@@ -47,7 +44,6 @@ pub(crate) fn get_user(input: GetUserInput, _: &Namespace) -> Result<IdentityReq
     Ok(IdentityRequest::new(user_or_caller(name)?, ()))
 }
 
-/// Parses ListUsers.
 pub(crate) fn list_users(input: ListUsersInput, _: &Namespace) -> Result<IdentityRequest<ListedUnder>, ApiError> {
     let mut constraints = Constraints::default();
     let asked = super::take_under(&mut constraints, input.path_prefix, input.max_items, input.marker);
@@ -55,7 +51,6 @@ pub(crate) fn list_users(input: ListUsersInput, _: &Namespace) -> Result<Identit
     Ok(IdentityRequest::new(Entity::Account, asked))
 }
 
-/// Parses UpdateUser.
 pub(crate) fn update_user(input: UpdateUserInput, _: &Namespace) -> Result<IdentityRequest<RenamedUser>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user(&mut constraints, input.user_name);
@@ -69,7 +64,6 @@ pub(crate) fn update_user(input: UpdateUserInput, _: &Namespace) -> Result<Ident
     Ok(IdentityRequest::new(user(&name)?, asked))
 }
 
-/// Parses DeleteUser.
 pub(crate) fn delete_user(input: DeleteUserInput, _: &Namespace) -> Result<IdentityRequest<()>, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_user(&mut constraints, input.user_name);

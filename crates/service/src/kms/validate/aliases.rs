@@ -1,4 +1,4 @@
-//! Aliases.
+//! Parsing of KMS alias operations.
 
 use types::{AliasName, ApiError, ErrorCode, Namespace, limits};
 
@@ -15,29 +15,26 @@ const ALIAS: Pattern = Pattern {
     matches: |text| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b":/_-".contains(&b)),
 };
 
-/// CreateAlias and UpdateAlias, parsed.
+/// A parsed CreateAlias or UpdateAlias request.
 #[derive(Debug)]
 pub(crate) struct AliasRequest {
     pub(crate) name: AliasName,
-    /// The key that it is to name.
+    /// The alias's target key.
     pub(crate) key: KeyTarget,
 }
 
-/// DeleteAlias, parsed.
 #[derive(Debug)]
 pub(crate) struct DeleteAliasRequest {
     pub(crate) name: AliasName,
 }
 
-/// ListAliases, parsed.
 #[derive(Debug)]
 pub(crate) struct ListAliasesRequest {
-    /// The key whose aliases alone are listed.
+    /// If set, lists only this key's aliases.
     pub(crate) key: Option<KeyTarget>,
     pub(crate) page: Page,
 }
 
-/// Parses CreateAlias.
 pub(crate) fn create_alias(input: CreateAliasInput, namespace: &Namespace) -> Result<AliasRequest, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_name(&mut constraints, input.alias_name);
@@ -52,7 +49,6 @@ pub(crate) fn create_alias(input: CreateAliasInput, namespace: &Namespace) -> Re
     Ok(AliasRequest { name, key: named_key(key_id, namespace)? })
 }
 
-/// Parses UpdateAlias.
 pub(crate) fn update_alias(input: UpdateAliasInput, namespace: &Namespace) -> Result<AliasRequest, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_name(&mut constraints, input.alias_name);
@@ -61,7 +57,6 @@ pub(crate) fn update_alias(input: UpdateAliasInput, namespace: &Namespace) -> Re
     Ok(AliasRequest { name: existing(&name, namespace)?, key: named_key(key_id, namespace)? })
 }
 
-/// Parses DeleteAlias.
 pub(crate) fn delete_alias(input: DeleteAliasInput, namespace: &Namespace) -> Result<DeleteAliasRequest, ApiError> {
     let mut constraints = Constraints::default();
     let name = take_name(&mut constraints, input.alias_name);
@@ -69,7 +64,6 @@ pub(crate) fn delete_alias(input: DeleteAliasInput, namespace: &Namespace) -> Re
     Ok(DeleteAliasRequest { name: existing(&name, namespace)? })
 }
 
-/// Parses ListAliases.
 pub(crate) fn list_aliases(input: ListAliasesInput, namespace: &Namespace) -> Result<ListAliasesRequest, ApiError> {
     let mut constraints = Constraints::default();
     let key_id = input.key_id.map(|key_id| take_key_id(&mut constraints, "keyId", Some(key_id)));
@@ -88,7 +82,7 @@ fn take_name(constraints: &mut Constraints, given: Option<String>) -> String {
     name
 }
 
-/// Parses the name of an existing alias. A name that no alias can have is answered as "not found".
+/// Parses the name of an existing alias. An invalid name is reported as "not found".
 fn existing(name: &str, namespace: &Namespace) -> Result<AliasName, ApiError> {
     if !name.starts_with("alias/") {
         return Err(ApiError::new(ErrorCode::Validation, NO_PREFIX));

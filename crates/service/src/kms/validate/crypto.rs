@@ -1,4 +1,4 @@
-//! Requests to encrypt, to decrypt, and to make data keys.
+//! Parsing of KMS cryptographic operations: encryption, decryption, data keys and random bytes.
 
 use std::ops::RangeInclusive;
 
@@ -30,7 +30,6 @@ const MECHANISMS: &[(&str, ())] = &[("RSAES_OAEP_SHA_256", ())];
 const MODIFIERS: &[(&str, ())] = &[("IGNORE_CIPHERTEXT", ())];
 const CIPHERTEXT_BYTES: RangeInclusive<usize> = 1..=limits::CIPHERTEXT_BLOB_BYTES;
 
-/// Encrypt, parsed.
 #[derive(Debug)]
 pub(crate) struct EncryptRequest {
     pub(crate) key: KeyTarget,
@@ -40,20 +39,18 @@ pub(crate) struct EncryptRequest {
     pub(crate) dry_run: bool,
 }
 
-/// Decrypt, parsed.
 #[derive(Debug)]
 pub(crate) struct DecryptRequest {
-    /// The key that must have encrypted it.
+    /// If set, the ciphertext must have been encrypted with this key.
     pub(crate) key: Option<KeyTarget>,
     pub(crate) ciphertext: Vec<u8>,
     pub(crate) context: Context,
     pub(crate) dry_run: bool,
 }
 
-/// ReEncrypt, parsed.
 #[derive(Debug)]
 pub(crate) struct ReEncryptRequest {
-    /// The key that must have encrypted it.
+    /// If set, the ciphertext must have been encrypted with this key.
     pub(crate) source: Option<KeyTarget>,
     pub(crate) destination: KeyTarget,
     pub(crate) ciphertext: Vec<u8>,
@@ -62,24 +59,22 @@ pub(crate) struct ReEncryptRequest {
     pub(crate) dry_run: bool,
 }
 
-/// GenerateDataKey and GenerateDataKeyWithoutPlaintext, parsed.
+/// A parsed GenerateDataKey or GenerateDataKeyWithoutPlaintext request.
 #[derive(Debug)]
 pub(crate) struct GenerateDataKeyRequest {
     pub(crate) key: KeyTarget,
     pub(crate) context: Context,
-    /// The length of the data key: 1 to 1,024.
+    /// The length of the data key: 1 to 1,024 bytes.
     pub(crate) bytes: usize,
     pub(crate) dry_run: bool,
 }
 
-/// GenerateRandom, parsed.
 #[derive(Debug)]
 pub(crate) struct GenerateRandomRequest {
     /// 1 to 1,024.
     pub(crate) bytes: usize,
 }
 
-/// Parses Encrypt.
 pub(crate) fn encrypt(input: EncryptInput, namespace: &Namespace) -> Result<EncryptRequest, ApiError> {
     let mut constraints = Constraints::default();
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
@@ -95,12 +90,11 @@ pub(crate) fn encrypt(input: EncryptInput, namespace: &Namespace) -> Result<Encr
 
     let key = KeyTarget::of_forms(key_id, namespace, Forms::All)?;
     must_be_symmetric(algorithm)?;
-    // The member is present, or its constraint would have failed.
+    // The constraints above guarantee that the field is present.
     let plaintext = input.plaintext.ok_or(ErrorCode::InternalService)?;
     Ok(EncryptRequest { key, plaintext, context, dry_run: input.dry_run.unwrap_or(false) })
 }
 
-/// Parses Decrypt.
 pub(crate) fn decrypt(input: DecryptInput, namespace: &Namespace) -> Result<DecryptRequest, ApiError> {
     let mut constraints = Constraints::default();
     let ciphertext = take_ciphertext(&mut constraints, input.ciphertext_blob);
@@ -120,7 +114,6 @@ pub(crate) fn decrypt(input: DecryptInput, namespace: &Namespace) -> Result<Decr
     Ok(DecryptRequest { key, ciphertext, context, dry_run: input.dry_run.unwrap_or(false) })
 }
 
-/// Parses ReEncrypt.
 pub(crate) fn re_encrypt(input: ReEncryptInput, namespace: &Namespace) -> Result<ReEncryptRequest, ApiError> {
     let mut constraints = Constraints::default();
     let ciphertext = take_ciphertext(&mut constraints, input.ciphertext_blob);
@@ -152,7 +145,6 @@ pub(crate) fn re_encrypt(input: ReEncryptInput, namespace: &Namespace) -> Result
     })
 }
 
-/// Parses GenerateDataKey.
 pub(crate) fn generate_data_key(
     input: GenerateDataKeyInput,
     namespace: &Namespace,
@@ -173,7 +165,6 @@ pub(crate) fn generate_data_key(
     Ok(request)
 }
 
-/// Parses GenerateDataKeyWithoutPlaintext.
 pub(crate) fn generate_data_key_without_plaintext(
     input: GenerateDataKeyWithoutPlaintextInput,
     namespace: &Namespace,
@@ -200,7 +191,6 @@ fn data_key(
     Ok(GenerateDataKeyRequest { key, context, bytes, dry_run: input.dry_run.unwrap_or(false) })
 }
 
-/// Parses GenerateRandom.
 pub(crate) fn generate_random(input: GenerateRandomInput) -> Result<GenerateRandomRequest, ApiError> {
     let mut constraints = Constraints::default();
     let bytes = take_bytes(&mut constraints, input.number_of_bytes);
@@ -219,7 +209,7 @@ fn take_ciphertext(constraints: &mut Constraints, given: Option<Vec<u8>>) -> Vec
     if given.is_none() {
         constraints.null("ciphertextBlob");
     }
-    // Bytes are not repeated in an error.
+    // Errors never quote the ciphertext.
     constraints.sensitive("ciphertextBlob", given.as_ref().map(Vec::len), CIPHERTEXT_BYTES);
     given.unwrap_or_default()
 }
@@ -248,7 +238,7 @@ fn take_modifiers(constraints: &mut Constraints, given: Option<&[String]>) {
     }
 }
 
-/// Here no key has another algorithm.
+/// Rejects asymmetric algorithms, because all keys are symmetric.
 fn must_be_symmetric(algorithm: &str) -> Result<(), ApiError> {
     if algorithm == SYMMETRIC {
         return Ok(());
@@ -257,7 +247,7 @@ fn must_be_symmetric(algorithm: &str) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::InvalidKeyUsage, message))
 }
 
-/// Only a ciphertext of a symmetric key says which one it is of.
+/// Requires a key ID for asymmetric algorithms, because only symmetric ciphertexts identify their key.
 fn must_name_key(key: Option<&KeyTarget>, algorithm: &str) -> Result<(), ApiError> {
     if key.is_some() || algorithm == SYMMETRIC { Ok(()) } else { Err(ApiError::new(ErrorCode::Validation, NO_KEY)) }
 }

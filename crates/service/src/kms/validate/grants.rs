@@ -1,4 +1,4 @@
-//! Grants.
+//! Parsing of KMS grant operations.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -35,7 +35,7 @@ const NAME: Pattern = Pattern {
     shown: r"^[a-zA-Z0-9:/_-]+$",
     matches: |text| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b":/_-".contains(&b)),
 };
-/// Names of AWS's model, with what they are for keys that there are here.
+/// The grant operations in AWS's model. `None` marks those that apply only to unsupported key types.
 const OPERATIONS: &[(&str, Option<GrantOperation>)] = &[
     ("Decrypt", Some(GrantOperation::Decrypt)),
     ("Encrypt", Some(GrantOperation::Encrypt)),
@@ -58,7 +58,6 @@ const OPERATIONS: &[(&str, Option<GrantOperation>)] = &[
     ("Decapsulate", None),
 ];
 
-/// CreateGrant, parsed.
 #[derive(Debug)]
 pub(crate) struct CreateGrantRequest {
     pub(crate) key: KeyTarget,
@@ -66,36 +65,33 @@ pub(crate) struct CreateGrantRequest {
     pub(crate) dry_run: bool,
 }
 
-/// ListGrants, parsed.
 #[derive(Debug)]
 pub(crate) struct ListGrantsRequest {
     pub(crate) key: KeyTarget,
-    /// The only grant to list; `Err` for an id that no grant has.
+    /// If set, lists only this grant. `Err` if the ID is malformed.
     pub(crate) grant: Option<Result<GrantId, ApiError>>,
-    /// The grantee whose grants are listed; absent for all.
+    /// If set, lists only this grantee's grants.
     pub(crate) grantee: Option<Arc<str>>,
-    /// True if only grants to a service of AWS are listed, of which there are none.
+    /// Whether to list only grants to an AWS service, which never exist.
     pub(crate) of_service: bool,
     pub(crate) page: Page,
 }
 
-/// RevokeGrant, parsed.
 #[derive(Debug)]
 pub(crate) struct RevokeGrantRequest {
     pub(crate) key: KeyTarget,
-    /// `Err` for an id that no grant has, which is said of a key that exists.
+    /// `Err` if the ID is malformed. The error is reported only if the key exists.
     pub(crate) grant: Result<GrantId, ApiError>,
     pub(crate) dry_run: bool,
 }
 
-/// The way in which RetireGrant names its grant.
+/// How RetireGrant identifies its grant.
 pub(crate) enum RetiredGrant {
-    /// By a grant token.
     Token(String),
-    /// By key and grant.
+    /// By key and grant ID.
     Named {
         key: KeyTarget,
-        /// `Err` for an id that no grant has.
+        /// `Err` if the ID is malformed.
         grant: Result<GrantId, ApiError>,
     },
 }
@@ -109,22 +105,19 @@ impl fmt::Debug for RetiredGrant {
     }
 }
 
-/// RetireGrant, parsed.
 #[derive(Debug)]
 pub(crate) struct RetireGrantRequest {
     pub(crate) grant: RetiredGrant,
     pub(crate) dry_run: bool,
 }
 
-/// ListRetirableGrants, parsed.
 #[derive(Debug)]
 pub(crate) struct ListRetirableGrantsRequest {
-    /// Absent for a service, which may retire none.
+    /// `None` for a service principal, which can retire no grants.
     pub(crate) retiring: Option<Arc<str>>,
     pub(crate) page: Page,
 }
 
-/// Parses CreateGrant.
 pub(crate) fn create_grant(input: CreateGrantInput, namespace: &Namespace) -> Result<CreateGrantRequest, ApiError> {
     let mut constraints = Constraints::default();
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
@@ -162,7 +155,6 @@ pub(crate) fn create_grant(input: CreateGrantInput, namespace: &Namespace) -> Re
     Ok(CreateGrantRequest { key, terms: Arc::new(terms), dry_run: input.dry_run.unwrap_or(false) })
 }
 
-/// Parses ListGrants.
 pub(crate) fn list_grants(input: ListGrantsInput, namespace: &Namespace) -> Result<ListGrantsRequest, ApiError> {
     let mut constraints = Constraints::default();
     let page = take_page(&mut constraints, input.limit, limits::DEFAULT_ALIAS_PAGE_ENTRIES, input.marker);
@@ -180,7 +172,6 @@ pub(crate) fn list_grants(input: ListGrantsInput, namespace: &Namespace) -> Resu
     })
 }
 
-/// Parses RevokeGrant.
 pub(crate) fn revoke_grant(input: RevokeGrantInput, namespace: &Namespace) -> Result<RevokeGrantRequest, ApiError> {
     let mut constraints = Constraints::default();
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
@@ -190,7 +181,6 @@ pub(crate) fn revoke_grant(input: RevokeGrantInput, namespace: &Namespace) -> Re
     Ok(RevokeGrantRequest { key, grant: grant_id(&grant), dry_run: input.dry_run.unwrap_or(false) })
 }
 
-/// Parses RetireGrant.
 pub(crate) fn retire_grant(input: RetireGrantInput, namespace: &Namespace) -> Result<RetireGrantRequest, ApiError> {
     let mut constraints = Constraints::default();
     constraints.sensitive(
@@ -214,7 +204,6 @@ pub(crate) fn retire_grant(input: RetireGrantInput, namespace: &Namespace) -> Re
     Ok(RetireGrantRequest { grant, dry_run: input.dry_run.unwrap_or(false) })
 }
 
-/// Parses ListRetirableGrants.
 pub(crate) fn list_retirable_grants(input: ListRetirableGrantsInput) -> Result<ListRetirableGrantsRequest, ApiError> {
     let mut constraints = Constraints::default();
     let page = take_page(&mut constraints, input.limit, limits::DEFAULT_ALIAS_PAGE_ENTRIES, input.marker);
@@ -227,7 +216,6 @@ pub(crate) fn list_retirable_grants(input: ListRetirableGrantsInput) -> Result<L
     Ok(ListRetirableGrantsRequest { retiring, page })
 }
 
-/// The refusal of a text that is no grant token.
 pub(crate) fn no_such_token() -> ApiError {
     ApiError::new(ErrorCode::InvalidGrantToken, NO_SUCH_TOKEN)
 }
@@ -248,7 +236,7 @@ fn take_grant_id(constraints: &mut Constraints, given: Option<String>) -> String
     constraints.required("grantId", given, 1..=limits::GRANT_ID_CHARS)
 }
 
-/// Takes the operations; `None` for an operation on a type of key that the cluster does not have.
+/// Extracts the operations. `None` stands for an operation on an unsupported key type.
 fn take_operations(constraints: &mut Constraints, given: Option<Vec<String>>) -> Vec<Option<GrantOperation>> {
     let Some(given) = given else {
         constraints.null("operations");
@@ -275,7 +263,7 @@ fn take_constraints(constraints: &mut Constraints, given: Option<GrantConstraint
     }
 }
 
-/// Holds a constraint to the bounds that AWS documents beside its model.
+/// Enforces the size limits on a grant constraint, which AWS documents outside its model.
 fn must_be_narrow(constraints: &mut Constraints, path: &str, pairs: &BTreeMap<String, String>) {
     let most = limits::GRANT_CONSTRAINT_PAIRS;
     if pairs.len() > most {
@@ -287,17 +275,16 @@ fn must_be_narrow(constraints: &mut Constraints, path: &str, pairs: &BTreeMap<St
     }
 }
 
-/// An id that is none of a grant names no grant.
+/// Parses a grant ID. A malformed ID is reported as "not found".
 fn grant_id(text: &str) -> Result<GrantId, ApiError> {
     GrantId::parse(text).ok_or_else(|| no_grant(text))
 }
 
-/// The refusal for a grant that the key does not have.
 pub(crate) fn no_grant(id: impl fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::NotFound, format!("Grant ID {id} not found"))
 }
 
-/// A principal is named by its ARN, or an account by its number.
+/// Checks that a principal is an ARN or an account ID.
 fn must_be_principal(text: &str) -> Result<(), ApiError> {
     let is_account = text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_digit());
     let mut parts = text.splitn(6, ':');

@@ -1,4 +1,4 @@
-//! The life of keys: how they are made and used, and how long they live.
+//! Parsing of KMS key lifecycle operations: creation, listing, enabling, rotation, tagging and deletion.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ const KEY_SPECS: &[(&str, Spec)] = &[
     ("ML_KEM_768", Spec::Other),
     ("ML_KEM_1024", Spec::Other),
 ];
-/// Number of these specs, from the first, that CustomerMasterKeySpec takes too: the member that KeySpec has replaced.
+/// How many leading entries of `KEY_SPECS` are also valid for the deprecated CustomerMasterKeySpec field.
 const MASTER_KEY_SPECS: usize = 13;
 const KEY_USAGES: &[(&str, bool)] = &[
     ("SIGN_VERIFY", false),
@@ -62,34 +62,30 @@ const XKS_KEY_ID: Pattern = Pattern {
     matches: |text| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b)),
 };
 
-/// The kind of key that a request asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Spec {
     Symmetric,
     Other,
 }
 
-/// CreateKey, parsed.
 #[derive(Debug)]
 pub(crate) struct CreateKeyRequest {
     /// May be empty.
     pub(crate) description: Arc<str>,
-    /// Absent for the one that a key has when it is given none.
+    /// `None` selects the default key policy.
     pub(crate) policy: Option<ReadPolicy>,
     pub(crate) bypass_lockout_check: bool,
-    /// Without duplicate keys.
+    /// Tag keys are unique.
     pub(crate) tags: Vec<Tag>,
 }
 
-/// ListKeys, parsed.
 #[derive(Debug)]
 pub(crate) struct ListKeysRequest {
     pub(crate) page: Page,
-    /// True if the listing includes the account's own keys.
+    /// Whether to include the account's own keys.
     pub(crate) own: bool,
 }
 
-/// ScheduleKeyDeletion, parsed.
 #[derive(Debug)]
 pub(crate) struct ScheduleKeyDeletionRequest {
     pub(crate) key: KeyTarget,
@@ -97,24 +93,21 @@ pub(crate) struct ScheduleKeyDeletionRequest {
     pub(crate) window_days: u32,
 }
 
-/// EnableKeyRotation, parsed.
 #[derive(Debug)]
 pub(crate) struct EnableKeyRotationRequest {
     pub(crate) key: KeyTarget,
-    /// 90 to 2,560; absent to leave it.
+    /// 90 to 2,560. `None` keeps the current period.
     pub(crate) period_days: Option<u32>,
 }
 
-/// ListKeyRotations, parsed.
 #[derive(Debug)]
 pub(crate) struct ListKeyRotationsRequest {
     pub(crate) key: KeyTarget,
     pub(crate) page: Page,
-    /// True if the material that the key was made with is listed too.
+    /// Whether to also list the key's original material.
     pub(crate) all_material: bool,
 }
 
-/// UpdateKeyDescription, parsed.
 #[derive(Debug)]
 pub(crate) struct UpdateKeyDescriptionRequest {
     pub(crate) key: KeyTarget,
@@ -122,29 +115,25 @@ pub(crate) struct UpdateKeyDescriptionRequest {
     pub(crate) description: Arc<str>,
 }
 
-/// TagResource, parsed.
 #[derive(Debug)]
 pub(crate) struct TagKeyRequest {
     pub(crate) key: KeyTarget,
-    /// Without duplicate keys.
+    /// Tag keys are unique.
     pub(crate) tags: Vec<Tag>,
 }
 
-/// UntagResource, parsed.
 #[derive(Debug)]
 pub(crate) struct UntagKeyRequest {
     pub(crate) key: KeyTarget,
     pub(crate) keys: Vec<Arc<str>>,
 }
 
-/// ListResourceTags, parsed.
 #[derive(Debug)]
 pub(crate) struct ListResourceTagsRequest {
     pub(crate) key: KeyTarget,
     pub(crate) page: Page,
 }
 
-/// Parses CreateKey.
 pub(crate) fn create_key(input: CreateKeyInput) -> Result<CreateKeyRequest, ApiError> {
     let mut constraints = Constraints::default();
     let policy = input.policy.map(|policy| take_policy(&mut constraints, Some(policy)));
@@ -190,7 +179,6 @@ pub(crate) fn create_key(input: CreateKeyInput) -> Result<CreateKeyRequest, ApiE
     })
 }
 
-/// Parses DescribeKey.
 pub(crate) fn describe_key(input: DescribeKeyInput, namespace: &Namespace) -> Result<KeyRequest, ApiError> {
     let mut constraints = Constraints::default();
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
@@ -212,21 +200,14 @@ macro_rules! parse_key_alone {
 }
 
 parse_key_alone! {
-    /// Parses EnableKey.
     enable_key(EnableKeyInput);
-    /// Parses DisableKey.
     disable_key(DisableKeyInput);
-    /// Parses CancelKeyDeletion.
     cancel_key_deletion(CancelKeyDeletionInput);
-    /// Parses DisableKeyRotation.
     disable_key_rotation(DisableKeyRotationInput);
-    /// Parses GetKeyRotationStatus.
     get_key_rotation_status(GetKeyRotationStatusInput);
-    /// Parses RotateKeyOnDemand.
     rotate_key_on_demand(RotateKeyOnDemandInput);
 }
 
-/// Parses ListKeys.
 pub(crate) fn list_keys(input: ListKeysInput) -> Result<ListKeysRequest, ApiError> {
     let mut constraints = Constraints::default();
     let page = take_page(&mut constraints, input.limit, limits::DEFAULT_KEY_PAGE_ENTRIES, input.marker);
@@ -241,7 +222,6 @@ pub(crate) fn list_keys(input: ListKeysInput) -> Result<ListKeysRequest, ApiErro
     Ok(ListKeysRequest { page, own })
 }
 
-/// Parses ScheduleKeyDeletion.
 pub(crate) fn schedule_key_deletion(
     input: ScheduleKeyDeletionInput,
     namespace: &Namespace,
@@ -255,7 +235,6 @@ pub(crate) fn schedule_key_deletion(
     Ok(ScheduleKeyDeletionRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, window_days })
 }
 
-/// Parses EnableKeyRotation.
 pub(crate) fn enable_key_rotation(
     input: EnableKeyRotationInput,
     namespace: &Namespace,
@@ -269,7 +248,6 @@ pub(crate) fn enable_key_rotation(
     Ok(EnableKeyRotationRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, period_days })
 }
 
-/// Parses ListKeyRotations.
 pub(crate) fn list_key_rotations(
     input: ListKeyRotationsInput,
     namespace: &Namespace,
@@ -283,7 +261,6 @@ pub(crate) fn list_key_rotations(
     Ok(ListKeyRotationsRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, page, all_material })
 }
 
-/// Parses UpdateKeyDescription.
 pub(crate) fn update_key_description(
     input: UpdateKeyDescriptionInput,
     namespace: &Namespace,
@@ -319,7 +296,6 @@ pub(crate) fn untag_key(input: UntagResourceInput, namespace: &Namespace) -> Res
     Ok(UntagKeyRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, keys })
 }
 
-/// Parses ListResourceTags.
 pub(crate) fn list_resource_tags(
     input: ListResourceTagsInput,
     namespace: &Namespace,

@@ -1,7 +1,7 @@
-//! Parsing of the operations on keys.
+//! Parsing of KMS operations.
 //!
-//! Errors come in AWS's order: constraints of the shapes, all of them together; then the name of the key; then rules
-//! between members. Checks that depend on the state come later, in the use cases.
+//! Errors are reported in AWS's order: all field constraints together, then the key identifier, then cross-field rules.
+//! Checks that depend on the state run later, in the use cases.
 
 mod aliases;
 mod crypto;
@@ -48,20 +48,20 @@ const RESERVED_TAG_PREFIX: &str = "aws:";
 const MARKER: Pattern =
     Pattern { shown: r"[\u0020-\u00FF]*", matches: |text| text.chars().all(|c| ('\u{20}'..='\u{ff}').contains(&c)) };
 
-/// The forms of names that an operation takes.
+/// The kinds of key identifier that an operation accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Forms {
-    /// Id or ARN.
+    /// A key ID or key ARN.
     OfKeys,
-    /// Aliases too.
+    /// Also an alias name or alias ARN.
     All,
 }
 
-/// An encryption context as it came and as it is bound.
+/// An encryption context, in its original and canonical forms.
 pub(crate) struct Context {
-    /// As it came: for records of requests.
+    /// The pairs as given in the request, for audit records.
     pub(crate) pairs: Arc<BTreeMap<String, String>>,
-    /// The context that ciphertexts are bound to.
+    /// The form to which ciphertexts are bound.
     pub(crate) canonical: EncryptionContext,
 }
 
@@ -71,26 +71,26 @@ impl fmt::Debug for Context {
     }
 }
 
-/// A page of a listing as it was asked for.
+/// Pagination parameters.
 #[derive(Debug)]
 pub(crate) struct Page {
     /// 1 to 1,000.
     pub(crate) limit: usize,
-    /// From the page before.
+    /// The marker returned with the previous page.
     pub(crate) marker: Option<String>,
 }
 
-/// A request that names a key and says no more.
+/// A request whose only parameter is a key.
 #[derive(Debug)]
 pub(crate) struct KeyRequest {
     pub(crate) key: KeyTarget,
 }
 
 impl KeyTarget {
-    /// Reads a `KeyId` that may be of every form, as a request for a secret names its key.
+    /// Parses a `KeyId` in any form, as accepted by Secrets Manager requests.
     ///
     /// # Errors
-    /// NotFound: it is the name of no key of the account and the region.
+    /// NotFound if it cannot identify a key in this account and region.
     pub(crate) fn parse(given: String, namespace: &Namespace) -> Result<Self, ApiError> {
         Self::of_forms(given, namespace, Forms::All)
     }
@@ -118,11 +118,11 @@ fn of_alias(name: &str, namespace: &Namespace) -> Result<KeyName, ApiError> {
     AliasName::parse(name).map(KeyName::Alias).map_err(|_| no_alias(namespace, name))
 }
 
-/// `arn:aws:kms:REGION:ACCOUNT:key/ID` or `...:alias/NAME`.
+/// Parses `arn:aws:kms:REGION:ACCOUNT:key/ID` or `...:alias/NAME`.
 fn of_arn(given: &str, namespace: &Namespace, forms: Forms) -> Result<(KeyName, AccountId), ApiError> {
     let malformed = || match forms {
         Forms::OfKeys => ApiError::new(ErrorCode::InvalidArn, format!("Invalid arn '{given}'")),
-        // AWS's model gives the others no error for it.
+        // AWS's model has no InvalidArn error for these operations.
         Forms::All => not_found(format!("Invalid arn '{given}'")),
     };
     let mut parts = given.splitn(6, ':');
@@ -147,7 +147,7 @@ fn of_arn(given: &str, namespace: &Namespace, forms: Forms) -> Result<(KeyName, 
     Ok((name, account))
 }
 
-/// An id as AWS writes it, with hyphens.
+/// Parses a key ID in AWS's hyphenated form.
 pub(crate) fn key_id(text: &str) -> Option<KeyId> {
     const HYPHENATED: usize = 36;
     text.parse().ok().filter(|_| text.len() == HYPHENATED)
@@ -166,7 +166,7 @@ fn take_page(constraints: &mut Constraints, limit: Option<i64>, default: usize, 
     Page { limit: limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(default), marker }
 }
 
-/// Takes an encryption context. Nothing of it is ever repeated in an error.
+/// Extracts an encryption context. Errors never quote any part of it.
 fn take_context(constraints: &mut Constraints, path: &str, given: Option<BTreeMap<String, String>>) -> Context {
     let pairs = given.unwrap_or_default();
     if pairs.values().any(String::is_empty) {
@@ -180,7 +180,7 @@ fn take_context(constraints: &mut Constraints, path: &str, given: Option<BTreeMa
     Context { pairs: Arc::new(pairs), canonical }
 }
 
-/// Checks grant tokens and passes over them: a grant counts without its token.
+/// Validates grant tokens and then ignores them, because a grant takes effect without its token.
 fn take_grant_tokens(constraints: &mut Constraints, given: Option<&[String]>) {
     let Some(given) = given else { return };
     constraints.members("grantTokens", Some(given.len()), 0..=limits::GRANT_TOKENS_PER_REQUEST);
@@ -208,7 +208,7 @@ fn take_tags(constraints: &mut Constraints, input: Option<Vec<TagInput>>) -> Vec
     tags
 }
 
-/// Checks the rules of a whole set of tags. How many a key may have is for the state to say.
+/// Checks the rules that apply to the tags as a set. The state machine enforces the per-key limit.
 fn check_tags(tags: &[Tag]) -> Result<(), ApiError> {
     let invalid = |message: &'static str| Err(ApiError::new(ErrorCode::Tag, message));
     let mut keys = HashSet::new();

@@ -1,4 +1,4 @@
-//! Key policies.
+//! Parsing of KMS key policy operations.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::kms::messages::{GetKeyPolicyInput, ListKeyPoliciesInput, PutKeyPolicy
 use crate::pipeline::resource_id::KeyTarget;
 use crate::pipeline::validate::{Constraints, Pattern};
 
-/// The only name that a policy of a key has.
+/// The only valid key policy name.
 const DEFAULT_NAME: &str = "default";
 const POLICY_NAME: Pattern = Pattern {
     shown: r"[\w]+",
@@ -23,40 +23,34 @@ const POLICY: Pattern = Pattern {
     },
 };
 
-/// A policy as it was written and as it was read.
+/// A parsed policy with its original text.
 #[derive(Debug)]
 pub(crate) struct ReadPolicy {
-    /// As it came.
     pub(crate) text: Arc<str>,
-    /// The parsed policy.
     pub(crate) policy: Policy,
 }
 
-/// PutKeyPolicy, parsed.
 #[derive(Debug)]
 pub(crate) struct PutKeyPolicyRequest {
     pub(crate) key: KeyTarget,
-    /// The policy, or its fault. A fault of the key is reported first.
+    /// A parse error is deferred, so that errors about the key are reported first.
     pub(crate) policy: Result<ReadPolicy, ApiError>,
     pub(crate) bypass_lockout_check: bool,
 }
 
-/// GetKeyPolicy, parsed.
 #[derive(Debug)]
 pub(crate) struct GetKeyPolicyRequest {
     pub(crate) key: KeyTarget,
-    /// True if the request gives the only name that a key policy can have.
+    /// Whether the policy name is `default`, the only valid one.
     pub(crate) is_default: bool,
 }
 
-/// ListKeyPolicies, parsed.
 #[derive(Debug)]
 pub(crate) struct ListKeyPoliciesRequest {
     pub(crate) key: KeyTarget,
     pub(crate) page: Page,
 }
 
-/// Parses PutKeyPolicy.
 pub(crate) fn put_key_policy(input: PutKeyPolicyInput, namespace: &Namespace) -> Result<PutKeyPolicyRequest, ApiError> {
     let mut constraints = Constraints::default();
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
@@ -71,7 +65,6 @@ pub(crate) fn put_key_policy(input: PutKeyPolicyInput, namespace: &Namespace) ->
     Ok(PutKeyPolicyRequest { key, policy: read(text), bypass_lockout_check })
 }
 
-/// Parses GetKeyPolicy.
 pub(crate) fn get_key_policy(input: GetKeyPolicyInput, namespace: &Namespace) -> Result<GetKeyPolicyRequest, ApiError> {
     let mut constraints = Constraints::default();
     let key_id = take_key_id(&mut constraints, "keyId", input.key_id);
@@ -80,7 +73,6 @@ pub(crate) fn get_key_policy(input: GetKeyPolicyInput, namespace: &Namespace) ->
     Ok(GetKeyPolicyRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, is_default })
 }
 
-/// Parses ListKeyPolicies.
 pub(crate) fn list_key_policies(
     input: ListKeyPoliciesInput,
     namespace: &Namespace,
@@ -92,7 +84,7 @@ pub(crate) fn list_key_policies(
     Ok(ListKeyPoliciesRequest { key: KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?, page })
 }
 
-/// Takes the text of a policy that must be there. It is not repeated in an error: it may be long.
+/// Extracts the text of a required policy. Errors do not quote it in full, because it may be long.
 pub(super) fn take_policy(constraints: &mut Constraints, given: Option<String>) -> String {
     let is_given = given.is_some();
     let text = constraints.required("policy", given, 1..=limits::KEY_POLICY_CHARS);
@@ -102,7 +94,7 @@ pub(super) fn take_policy(constraints: &mut Constraints, given: Option<String>) 
     text
 }
 
-/// Returns whether the name is the only one that a key policy can have.
+/// Validates the policy name and returns whether it is `default` or omitted.
 fn take_policy_name(constraints: &mut Constraints, given: Option<&str>) -> bool {
     let Some(name) = given else { return true };
     constraints.text("policyName", given.map(str::to_owned), 1..=limits::KEY_POLICY_NAME_CHARS);
@@ -110,10 +102,10 @@ fn take_policy_name(constraints: &mut Constraints, given: Option<&str>) -> bool 
     name == DEFAULT_NAME
 }
 
-/// Reads a policy.
+/// Parses a key policy.
 ///
 /// # Errors
-/// LimitExceeded for one that is too long to be kept, MalformedPolicyDocument for one that is not of the grammar.
+/// LimitExceeded if it is too large to store, or MalformedPolicyDocument if its syntax is invalid.
 pub(super) fn read(text: String) -> Result<ReadPolicy, ApiError> {
     if text.len() > limits::KEY_POLICY_BYTES {
         let most = limits::KEY_POLICY_BYTES;
@@ -126,7 +118,8 @@ pub(super) fn read(text: String) -> Result<ReadPolicy, ApiError> {
     Ok(ReadPolicy { text: text.into(), policy })
 }
 
-/// AWS's own words come first, since programs look for those about a principal.
+/// Builds the error for a malformed key policy. It starts with AWS's wording, because clients match on the message
+/// about invalid principals.
 pub(crate) fn malformed(error: &Malformed) -> ApiError {
     let message = match error.is_principal {
         true => format!("Policy contains a statement with one or more invalid principals. What is wrong: {error}."),

@@ -201,7 +201,7 @@ fn values_and_contexts_are_not_repeated() {
     );
     assert!(encrypt_of(Some(0), None).is_err() && encrypt_of(None, None).is_err());
 
-    // The canonical form has 2 bytes of its own, and 4 for each pair.
+    // The canonical form has 2 bytes of overhead, plus 4 per pair.
     let fits = "v".repeat(key_service::CONTEXT_BYTES - 2 - 4 - 1);
     assert!(encrypt_of(Some(1), context(&[("k", &fits)])).is_ok());
     let (code, message) = refusal(encrypt_of(Some(1), context(&[("k", &format!("{fits}v"))])));

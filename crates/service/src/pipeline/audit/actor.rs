@@ -1,4 +1,4 @@
-//! The caller of a request, as its record shows it.
+//! Builds the caller identity of an audit record.
 
 use audit::{Actor, ActorKind, SessionIssuer};
 use types::{Principal, Timestamp};
@@ -6,10 +6,10 @@ use types::{Principal, Timestamp};
 use crate::pipeline::authenticate::session::{Federation, Session};
 use crate::pipeline::caller::{Caller, Credential};
 
-/// Name of root in searches. It has no other.
+/// The name under which searches find root, which has no user name.
 const ROOT: &str = "root";
 
-/// The caller with what it has proved. Without a principal nothing is proved, and the names are those that it gave.
+/// Describes the caller. Without a principal, the caller is unauthenticated and the identifiers are only claims.
 pub(super) fn actor(
     caller: &Caller,
     principal: Option<&Principal>,
@@ -32,7 +32,7 @@ pub(super) fn actor(
     }
 }
 
-/// A caller whose credentials prove that it is this principal.
+/// Fills in the identity of a caller authenticated as `principal`.
 pub(super) fn proved(mut actor: Actor, principal: &Principal, now: Timestamp) -> Actor {
     (actor.account, actor.arn) = (principal.account(), Some(principal.arn()));
     match principal {
@@ -48,7 +48,7 @@ pub(super) fn proved(mut actor: Actor, principal: &Principal, now: Timestamp) ->
             actor.kind = ActorKind::AssumedRole;
             let name = role.session.as_str();
             (actor.id, actor.name) = (Some(format!("{}:{name}", role.role.as_str())), Some(name.to_owned()));
-            // A certificate that is bound to a role begins a session with each request.
+            // A certificate bound to a role starts a new session with each request.
             let new =
                 || audit::Session { began: now, has_mfa: false, issuer: None, source_identity: None, federation: None };
             actor.session.get_or_insert_with(new).issuer = Some(SessionIssuer {
@@ -63,7 +63,7 @@ pub(super) fn proved(mut actor: Actor, principal: &Principal, now: Timestamp) ->
     actor
 }
 
-/// The subject of an identity provider's token, which asks for a session. It belongs to no account.
+/// Describes the subject of a web identity token that is requesting a session. It belongs to no account.
 pub(super) fn vouched(actor: Actor, federation: &Federation) -> Actor {
     let Federation { provider, issuer, subject, audience } = federation;
     Actor {
@@ -77,7 +77,7 @@ pub(super) fn vouched(actor: Actor, federation: &Federation) -> Actor {
     }
 }
 
-/// The caller in the copy of a record that the owner of its object gets.
+/// Redacts the caller for the copy of a record that goes to the resource's owner.
 pub(super) fn as_other_account(actor: &Actor) -> Actor {
     Actor { account: actor.account, id: actor.id.clone(), ..Actor::new(ActorKind::OtherAccount) }
 }

@@ -1,21 +1,20 @@
-//! The secrets of a batch: each has a record of its own, as if it had been asked for by itself.
+//! Audit records for batch reads. Each secret gets its own record, as if it had been requested individually.
 
 use api::{Output, Value, Writer};
 
-/// A secret that a batch answers, or why it does not.
+/// The result for one secret in a batch.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Asked {
-    /// The secret as the answer names it.
+    /// The secret's ARN or ID, as in the response.
     pub(super) secret: String,
-    /// Name of a secret that was read.
+    /// The secret's name, if it was read.
     pub(super) name: Option<String>,
-    /// Version that was read.
     pub(super) version_id: Option<String>,
-    /// Code and message of the error.
+    /// Error code and message.
     pub(super) failure: Option<(String, String)>,
 }
 
-/// Lists the secrets in the answer of BatchGetSecretValue.
+/// Lists the secrets in a `BatchGetSecretValue` response.
 pub(super) fn secrets(output: &dyn Output) -> Vec<Asked> {
     let mut batch = Batch::default();
     output.members(&mut batch);
@@ -43,7 +42,7 @@ impl Writer for Batch {
     }
 }
 
-/// The texts of a structure by their names.
+/// A structure's string fields, by name.
 #[derive(Default)]
 struct Texts(Vec<(&'static str, String)>);
 

@@ -1,6 +1,6 @@
-//! Figures that are counted as things happen: requests, and syncs of the disk.
+//! Prometheus metrics for requests and disk syncs.
 //!
-//! Labels come from the program's own tables of operations and errors, so no caller can add a series of its choice.
+//! Labels come from static tables of operations and errors, so callers cannot create arbitrary series.
 
 use prometheus::core::Collector;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts};
@@ -9,37 +9,36 @@ use types::{ErrorCode, GrpcStatus};
 use super::rotation_event::RotationEvent;
 use super::{Ending, Record, Recorder, TracingRecorder};
 
-/// Bounds of the times of requests and syncs, in seconds. The last bound is the deadline of a request.
+/// Histogram buckets for request and sync durations, in seconds. The last one is the request deadline.
 const SECONDS: [f64; 12] = [0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
 
-/// Counts requests, and passes their records on to the log.
+/// Updates request metrics and forwards records to the log.
 #[derive(Debug)]
 pub struct Counts {
     requests: IntCounterVec,
     durations: HistogramVec,
-    /// Sums over all operations. They are there from the start, so that an alert sees the first request too.
+    /// Totals across all operations. They exist from startup, so that an alert catches the first request too.
     failed: IntCounter,
     denied: IntCounter,
     unauthenticated: IntCounter,
     syncs: Histogram,
 }
 
-/// Sums since the start. A pair is a count and its seconds.
+/// Totals since startup. Each pair is a count and a total duration in seconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Totals {
-    /// Requests that have ended.
+    /// Completed requests.
     pub requests: (u64, f64),
-    /// Requests that have failed, were denied, or had no good credential.
+    /// Requests that failed, were denied or were unauthenticated.
     pub refusals: u64,
-    /// Syncs of the disk.
     pub syncs: (u64, f64),
 }
 
 impl Counts {
-    /// Begins to count.
+    /// Creates the metrics and starts observing disk syncs.
     ///
     /// # Errors
-    /// A name that Prometheus does not take.
+    /// Fails if Prometheus rejects a metric name.
     pub fn begin() -> prometheus::Result<Self> {
         let times = |name, help| HistogramOpts::new(name, help).buckets(SECONDS.to_vec());
         let requests = Opts::new("requests_total", "Requests that have ended on this node.");
@@ -58,7 +57,7 @@ impl Counts {
         })
     }
 
-    /// All figures, for a registry of Prometheus.
+    /// Returns all collectors, for registration with Prometheus.
     pub fn figures(&self) -> [Box<dyn Collector>; 6] {
         [
             Box::new(self.requests.clone()),
@@ -70,7 +69,6 @@ impl Counts {
         ]
     }
 
-    /// The sums until now.
     pub fn totals(&self) -> Totals {
         let families = self.durations.collect();
         let times = families.iter().flat_map(|family| family.get_metric()).map(|series| series.get_histogram());
@@ -85,7 +83,7 @@ impl Counts {
         let code = match ending {
             Ending::Answered => "OK",
             Ending::Abandoned => "RequestAbandoned",
-            // AWS has no name of its own for it.
+            // AWS has no distinct name for this error.
             Ending::Refused(ErrorCode::OutcomeUnknown) => "OutcomeUnknown",
             Ending::Refused(code) => code.aws_name(),
         };

@@ -1,7 +1,7 @@
-//! Requests that a crash cut off between their beginning and the record of their end.
+//! Completes the audit records of requests that a crash interrupted between the intent record and the final record.
 //!
-//! The beginning names the credential that the caller used, and what the caller asked for. The principal behind it and
-//! the secret are read from the state of the next start.
+//! An intent record names the caller's credential and the request parameters. The principal and the secret are resolved
+//! from the state after the restart.
 
 use audit::{Actor, ActorKind, Failure, Record, Resource, Value};
 use state::{CertificateName, State};
@@ -12,13 +12,13 @@ use super::{SECRET, actor};
 use crate::pipeline::authorize::Action;
 use crate::pipeline::resource_id::secret_target;
 
-/// Code of a request whose end is not known.
+/// Error code for a request whose outcome is unknown.
 const UNKNOWN: &str = "OutcomeUnknown";
 const UNKNOWN_TEXT: &str = "The node or the disk of its audit trail failed before the end was recorded. The caller may \
                             have the answer, and a change may have been made.";
 
 impl Recording {
-    /// Records the requests that this node had begun, and whose ends were not recorded.
+    /// Writes a final record for each of this node's intent records that lacks one.
     pub(crate) fn end_unfinished(&self, state: &State) {
         let Some(cluster) = state.cluster() else { return };
         for mut record in self.trail.take_unfinished() {
@@ -36,7 +36,7 @@ impl Recording {
     }
 }
 
-/// The principal of a credential that the caller named.
+/// Resolves the credential that the caller claimed to its principal.
 fn principal_of(actor: &Actor, state: &State) -> Option<Principal> {
     if let Some(id) = &actor.access_key {
         let key = state.access_key(&AccessKeyId::parse(id)?)?;
@@ -46,7 +46,7 @@ fn principal_of(actor: &Actor, state: &State) -> Option<Principal> {
     state.principal_of_binding(state.binding(&CertificateName::Uri(uri.into()))?)
 }
 
-/// The secrets that a request named, or was to make.
+/// Returns the secrets that a request named or was going to create.
 fn secrets_of(record: &Record, state: &State) -> Vec<Resource> {
     let (Some(account), Ok(region)) = (record.account, Region::parse(&record.region)) else { return Vec::new() };
     let namespace = Namespace { account, region };

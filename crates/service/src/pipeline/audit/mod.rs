@@ -1,24 +1,18 @@
-//! The record of a request: one for each that came through the door, however it ended.
+//! Request auditing. Every request that enters the request pipeline is recorded, whatever its outcome.
 //!
-//! ```text
-//! OpenRecord -> Recorder   lines of the log, and `counters` for metrics
-//!            -> Trail      the audit trail, whose records people find again
-//!                 |- actor            the caller
-//!                 |- request_fields   the request, without what is secret or not known to be harmless
-//!                 |- resources        the objects that the request names
-//!                 |- response_fields  the answer, likewise
-//!                 |- batch            each secret of a batch
-//!                 |- recorder         requests that never came to the door, and the cluster's own actions
-//!                 `- unauthenticated  floods of requests whose senders have proved nothing
-//! ```
+//! An [`OpenRecord`] feeds two sinks: the [`Recorder`], for log lines and metrics, and the searchable audit trail. An
+//! audit record contains the caller, the resources, and only those request and response fields that are known to be
+//! harmless. Each secret in a batch gets its own record. Requests rejected before the pipeline and the cluster's own
+//! actions are recorded too, and floods of unauthenticated requests are summarized.
 //!
-//! An answer that holds a secret, and every change, waits until the trail has its request on the disk. If that cannot
-//! be, no value leaves the node. A change is refused before it is made while the trail takes no records.
+//! A response that contains a secret, and the response to every change, waits until the request is durable in the audit
+//! trail. If that fails, no value leaves the node. While the trail cannot accept records, changes are rejected before
+//! they are made.
 //!
-//! A request that may need that is written down when it comes, while it waits for the cluster, and its answer waits for
-//! nothing more: the record of its end follows some milliseconds later. Only an answer that comes late waits for it.
-//! `unfinished` has the requests that a crash cut off. With `durable = "two-machines"` the beginning of a read need
-//! not be on the disk if another member holds it.
+//! To hide this latency, such a request writes an intent record on arrival, which is synced while the request waits for
+//! the cluster. The response waits only for the intent, and the final record follows a few milliseconds later. Only a
+//! late response waits for the final record. Intents left behind by a crash are completed after the restart. With
+//! `durable = "two-machines"`, a read's intent need not be on disk if another member holds it.
 
 mod actor;
 mod batch;
@@ -62,40 +56,38 @@ pub(crate) use resources::{Subject, subject};
 /// The target of log events. Log filters name it, so it does not follow the module path.
 const LOG_TARGET: &str = "service::record";
 
-/// False in the build that `cargo xtask bench audit-cost` compares with.
+/// False only in the baseline build for `cargo xtask bench audit-cost`.
 pub(crate) const IS_AUDITED: bool = !cfg!(feature = "unsafe-without-audit");
-/// Name of a denial in CloudTrail.
+/// CloudTrail's error code for a denial.
 const ACCESS_DENIED: &str = "AccessDenied";
-/// Type of secrets.
+/// CloudTrail's resource type for secrets.
 const SECRET: &str = "AWS::SecretsManager::Secret";
-/// Code of a request whose caller has left.
+/// Error code for a request whose caller disconnected.
 const ABANDONED: &str = "RequestAbandoned";
 const ABANDONED_TEXT: &str = "The caller left before the answer. A change may have been made.";
 
-/// Time that a record gets to become durable, also after a request that has used up its own time.
+/// Minimum time allowed for a record to become durable, even after the request's deadline.
 const DURABLE_TIME: Duration = Duration::from_secs(2);
 const TOO_SLOW: &str = "the disk of its audit trail does not answer in time";
 
-/// Takes what the log says of requests.
+/// Receives request events for logging and metrics.
 pub trait Recorder: Send + Sync {
-    /// Takes one record, once the request has ended.
+    /// Called once for each completed request.
     fn record(&self, record: &Record<'_>);
 
-    /// Takes note of a request that a front has refused before it came to the door. `event` is as in [`Record`].
+    /// Called for a request that a frontend rejected before the request pipeline. `event` is as in [`Record`].
     fn turned_away(&self, _event: (&'static str, &'static str), _: ErrorCode) {}
 
-    /// Takes note of an event of a rotation. A recorder that keeps no trail of rotations does nothing.
+    /// Called for each rotation event. Does nothing by default.
     fn rotation(&self, _: &RotationEvent<'_>) {}
 }
 
-/// The end of a request.
+/// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// With an answer.
     Answered,
-    /// With an error.
     Refused(ErrorCode),
-    /// The caller went away before; a write may have been applied.
+    /// The caller disconnected first. A write may have been applied.
     Abandoned,
 }
 
@@ -109,50 +101,47 @@ impl fmt::Display for Ending {
     }
 }
 
-/// A request that has ended, for the log. It holds no name and no value.
+/// A completed request, for logging. It contains no secret names or values.
 #[derive(Clone, Debug)]
 pub struct Record<'a> {
-    /// The action, as policies name it.
     pub action: Action,
-    /// Service and name of the operation, as the audit trail has them.
+    /// Service and operation name, as they appear in the audit trail.
     pub event: (&'static str, &'static str),
-    /// The caller; `None` if the caller could not be proved.
+    /// `None` if the caller was not authenticated.
     pub principal: Option<&'a Principal>,
-    /// The region that it was asked in.
     pub region: &'a Region,
-    /// The id in the answer.
+    /// The request ID returned in the response.
     pub request_id: &'a str,
-    /// The decision; `None` if the request did not come so far.
+    /// The authorization decision, or `None` if the request failed before it.
     pub decision: Option<&'a Decision>,
-    /// The members or keys that a change of the cluster concerns; `None` for all other requests.
+    /// The cluster members or keys affected by a cluster change. `None` for all other requests.
     pub subject: Option<&'a str>,
-    /// The end of the request.
     pub ending: Ending,
-    /// From arrival to end.
+    /// Time from arrival to completion.
     pub duration: Duration,
 }
 
-/// Records a change of root, of administrators, of the cluster, or of something that only administrators change.
-/// `subject` names the identities and objects that it concerns, and no secret.
+/// Logs a change to root, to administrators, to the cluster, or to anything else that only administrators change.
+/// `subject` names the affected identities and objects, and must not contain a secret.
 ///
-/// It is called once for each change, after it was made. The audit trail has the request itself.
+/// Called once per change, after it has been applied. The request itself is recorded in the audit trail.
 pub(crate) fn administration(action: Action, ctx: &RequestContext<'_>, subject: &str) {
     administration_by(action, &ctx.principal, ctx.caller, subject);
 }
 
-/// Records the same as [`administration`], for a request that has given up its view.
+/// Like [`administration`], for a request that no longer has its request context.
 pub(crate) fn administration_by(action: Action, principal: &Principal, caller: &Caller, subject: &str) {
     let (principal, request_id) = (principal.arn(), caller.request_id.as_str());
     tracing::info!(target: LOG_TARGET, operation = action.name(), principal, subject, request_id, "administration");
 }
 
-/// Writes records to the log, at DEBUG, and at INFO those of administration whose outcome is not known.
+/// Logs every request at DEBUG, and administrative requests with an unknown outcome at INFO.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TracingRecorder;
 
 impl TracingRecorder {
-    /// Returns whether the request may have changed the cluster or its administrators while nobody waited for its
-    /// outcome. A caller that disconnects must not go unnoticed.
+    /// Returns whether the request may have changed the cluster or its administrators without anyone observing the
+    /// outcome. Disconnecting must not let a caller avoid the log.
     fn is_administration_in_doubt(record: &Record<'_>) -> bool {
         let is_allowed = record.decision.is_some_and(|decision| decision.effect == Effect::Allow);
         let is_unknown = matches!(record.ending, Ending::Abandoned | Ending::Refused(ErrorCode::OutcomeUnknown));
@@ -194,12 +183,12 @@ impl Recorder for TracingRecorder {
     }
 }
 
-/// Inputs of which a record may show something.
+/// A request input whose parameters can be recorded.
 pub(crate) trait Shown: Send {
-    /// The operation that has the input.
+    /// Returns the operation that takes this input.
     fn operation() -> &'static Operation;
 
-    /// Gives the record what it may show.
+    /// Copies the recordable parameters into `record`.
     fn show(&mut self, record: &mut OpenRecord<'_>);
 
     /// Like [`Self::show`], for events that are named after their action.
@@ -220,39 +209,39 @@ impl<I: RequestInput> Shown for I {
     }
 }
 
-/// The record of a request under way. It is written when this is dropped, so that no request goes without one.
+/// The audit record of an in-flight request. It is written on drop at the latest, so that every request has one.
 pub(crate) struct OpenRecord<'a> {
     recording: &'a Recording,
     action: Action,
     operation: Option<&'static Operation>,
-    /// The name of the event, if it differs from that of the action and there is no operation.
+    /// The event name, if there is no operation and the name differs from the action's.
     pub(crate) event_name: Option<&'static str>,
     caller: &'a Caller,
     pub(crate) principal: Option<Principal>,
-    /// Session that the caller has proved.
+    /// The caller's authenticated session.
     pub(crate) session: Option<Arc<Session>>,
-    /// Subject that an identity provider vouches for.
+    /// The subject asserted by an identity provider.
     pub(crate) federation: Option<Federation>,
     /// Request parameters that came from a web identity token.
     pub(crate) token_parameters: Vec<(String, Value)>,
     pub(crate) decision: Option<Decision>,
     pub(crate) subject: Option<String>,
-    /// Objects of the request in addition to that of its decision.
+    /// Resources in addition to the one in the authorization decision.
     pub(crate) resources: Vec<Resource>,
     /// Facts about the request that are not parameters of an operation.
     pub(crate) details: Vec<(String, Value)>,
-    /// The budget of the request.
+    /// The request's work budget.
     pub(crate) work: Arc<Work>,
     parameters: Parameters,
     answered: Answered,
-    /// Secrets of a batch.
+    /// The secrets in a batch read.
     batch: Vec<batch::Asked>,
     applied_index: Option<u64>,
-    /// The beginning of the request, which becomes the record of its end. The box keeps futures small.
+    /// The intent record, which is later turned into the final record. Boxed to keep futures small.
     begun: Option<Box<audit::Record>>,
-    /// Proof that the beginning will be durable, if the trail has taken it.
+    /// Durability ticket for the intent record, if the trail accepted it.
     beginning: Option<Ticket>,
-    /// True for commands that must work in times of trouble. The log has a line of each.
+    /// True for commands that must work even when auditing fails. Each is also logged.
     may_go_without: bool,
     is_written: bool,
 }
@@ -285,20 +274,20 @@ impl<'a> OpenRecord<'a> {
         }
     }
 
-    /// The record of a command of administration. It is answered even if the record cannot be written, because it may
-    /// be what mends that.
+    /// Marks this as an administrative command, which succeeds even if its record cannot be written, because it may be
+    /// what repairs the trail.
     pub(crate) fn for_administration(mut self) -> Self {
         self.may_go_without = true;
         self
     }
 
-    /// Names the operation, before its input is read. Several operations may have one action.
+    /// Sets the operation before its input is read. Several operations may share one action.
     pub(crate) fn of_operation(mut self, operation: Option<&'static Operation>) -> Self {
         self.operation = operation;
         self
     }
 
-    /// Keeps the members of the request that may be shown, before it is parsed.
+    /// Captures the recordable request fields, before the input is parsed.
     pub(crate) fn asked(&mut self, operation: &'static Operation, input: &mut dyn Input) {
         self.operation = Some(operation);
         if IS_AUDITED {
@@ -306,8 +295,8 @@ impl<'a> OpenRecord<'a> {
         }
     }
 
-    /// Tells whether the answer of a read may hold a secret. Reads that are not named here wait for the records of
-    /// their ends if they have one.
+    /// Returns whether this read's response may contain a secret. Reads not listed here write no intent, so they wait
+    /// for their final record if they do return one.
     pub(crate) const fn may_give_secrets(&self) -> bool {
         matches!(
             self.action,
@@ -320,8 +309,8 @@ impl<'a> OpenRecord<'a> {
         )
     }
 
-    /// Writes down that the request has come. The trail syncs it when the next reads wait for the quorum. `claimed` is
-    /// the principal that the token of a session names.
+    /// Writes the intent record. The trail syncs it when the next batch of reads waits for the quorum. `claimed` is the
+    /// principal named by a session token.
     pub(crate) fn begin(&mut self, claimed: Option<Proved>) {
         let mut record = self.bare();
         let (principal, session) = claimed.map(|claimed| (claimed.principal, claimed.session)).unzip();
@@ -331,12 +320,12 @@ impl<'a> OpenRecord<'a> {
         self.begun = Some(record);
     }
 
-    /// Tells whether [`Self::begin`] was called. The record has the members of the request then.
+    /// Returns whether [`Self::begin`] was called, in which case the record already has the request fields.
     pub(crate) const fn has_begun(&self) -> bool {
         self.begun.is_some()
     }
 
-    /// The facts that the beginning and the end of a request have in common.
+    /// Builds a record with the fields common to the intent and the final record.
     fn bare(&self) -> Box<audit::Record> {
         let (service, name) = self.event();
         let mut record = Box::new(audit::Record::new(self.recording.now(), Kind::Call, [service, ":", name].concat()));
@@ -347,16 +336,17 @@ impl<'a> OpenRecord<'a> {
         record
     }
 
-    /// Has the trail sync the beginning of a change, which waits for no read index, while the cluster agrees.
+    /// Syncs a write's intent record while the write is replicated. Writes do not wait for a read index, which would
+    /// otherwise trigger the sync.
     pub(crate) async fn hasten(&self) {
         if self.beginning.is_some() {
-            // Requests that have arrived together share a sync.
+            // Yield so that requests that arrived together share a sync.
             tokio::task::yield_now().await;
             self.recording.trail.hasten();
         }
     }
 
-    /// Keeps the parts of the answer that may be shown.
+    /// Captures the recordable response fields.
     pub(crate) fn answered(&mut self, output: &dyn Output, applied_index: u64) {
         if !IS_AUDITED {
             return;
@@ -369,10 +359,7 @@ impl<'a> OpenRecord<'a> {
         }
     }
 
-    /// Refuses a change while the trail takes no records.
-    ///
-    /// # Errors
-    /// ServiceUnavailable with the reason.
+    /// Rejects a change with `ServiceUnavailable` while the trail cannot accept records.
     pub(crate) fn must_be_recordable(&self) -> Result<(), ApiError> {
         if is_read_only(self.event().1) {
             return Ok(());
@@ -380,12 +367,13 @@ impl<'a> OpenRecord<'a> {
         self.recording.trail.ready().map_err(|reason| not_recordable(&reason))
     }
 
-    /// Ends the request with its result, which is passed on once its record is durable, where it has to be. A disk that
-    /// hangs holds the request until its deadline, and no longer.
+    /// Completes the request and returns `result`, after waiting for the record to be durable where that is required. A
+    /// hung disk delays the request only until its deadline.
     ///
     /// # Errors
-    /// Those of the result. ServiceUnavailable for an answer with a secret whose record cannot be written;
-    /// OutcomeUnknown for such a change, because it was made.
+    /// * Any error in `result`.
+    /// * `ServiceUnavailable` if the response contains a secret and the record cannot be written.
+    /// * `OutcomeUnknown` if a change was made and the record cannot be written.
     pub(crate) fn end<T>(self, result: Result<T, ApiError>) -> impl Future<Output = Result<T, ApiError>> {
         self.end_with(result.as_ref().err().cloned()).map(|ended| ended.and(result))
     }
@@ -417,13 +405,13 @@ impl<'a> OpenRecord<'a> {
         Ok(())
     }
 
-    /// Service and name of the event. The name is that of the operation, where policies have another one.
+    /// Returns the event's service and name. The operation name takes precedence over the action name.
     fn event(&self) -> (&'static str, &'static str) {
         let (service, name) = self.action.name().split_once(':').unwrap_or_default();
         (service, self.operation.map_or(self.event_name.unwrap_or(name), |operation| operation.name))
     }
 
-    /// Writes the line of the log and the records. `take` gets the ticket of each record.
+    /// Writes the log line and the audit records, passing each record's ticket to `take`.
     fn write(&mut self, ending: Ending, error: Option<&ApiError>, take: &mut dyn FnMut(Ticket)) {
         self.is_written = true;
         self.recording.log(&Record {
@@ -481,7 +469,7 @@ impl<'a> OpenRecord<'a> {
         }
         let Answered { members, arn, version_id, source_key, .. } = std::mem::take(&mut self.answered);
         let mut decision = self.decision.take();
-        // A thing that was made has its full ARN in the answer only.
+        // The full ARN of a newly created resource appears only in the response.
         let made = arn.filter(|_| name.starts_with("Create")).map(made);
         let resource = made.or_else(|| decision.as_mut()?.resource.take());
         let account = self.principal.as_ref().and_then(Principal::account);
@@ -501,7 +489,7 @@ impl<'a> OpenRecord<'a> {
         record
     }
 
-    /// The records of the secrets of a batch.
+    /// Builds one record for each secret in a batch.
     fn of_batch(&mut self, batch: &audit::Record) -> Vec<audit::Record> {
         let (secrets, work) = (std::mem::take(&mut self.batch), &self.work);
         let of = |asked: batch::Asked| {
@@ -510,7 +498,7 @@ impl<'a> OpenRecord<'a> {
             let mut resource = found.unwrap_or_else(|| Resource::of_arn(asked.secret.clone()));
             resource.kind = SECRET.to_owned();
             resource.name = asked.name.or(resource.name);
-            // An account that has let nobody in learns nothing of this.
+            // An account that denied the access gets no copy of the record.
             let is_read = asked.failure.is_none();
             resource.account = resource.account.filter(|owner| is_read || Some(*owner) == batch.account);
             audit::Record {
@@ -536,8 +524,8 @@ impl Drop for OpenRecord<'_> {
     }
 }
 
-/// The copy of a record for the owner of its object, if that is another account which let the caller in. Neither
-/// account sees the policies of the other one.
+/// Returns a copy of the record for the resource's owner, if that is another account and access was not denied. Neither
+/// account sees the other's policies.
 fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
     let owner = record.resources.first()?.account?;
     let caller = record.actor.account?;
@@ -558,17 +546,17 @@ fn copy_for_owner(record: &mut audit::Record) -> Option<audit::Record> {
     Some(copy)
 }
 
-/// The thing of an ARN that was made here, with its suffix if it is a secret.
+/// Builds a resource from a full ARN issued by this cluster, which for a secret includes the suffix.
 fn made(arn: String) -> Resource {
     let mut made = Resource::of_arn(arn);
     if made.kind == SECRET {
-        // Behind the name stands a suffix that was drawn.
+        // Strip the random suffix from the name.
         made.name = made.name.and_then(|name| Some(name.rsplit_once('-')?.0.to_owned()));
     }
     made
 }
 
-/// An error by its name in CloudTrail, where denials have a shorter one than on the wire.
+/// Builds a failure with CloudTrail's error code, which for denials is shorter than on the wire.
 fn failure(code: &str, message: &str) -> Failure {
     let code = if code == ErrorCode::AccessDenied.aws_name() { ACCESS_DENIED } else { code };
     Failure { code: code.to_owned(), message: shortened(message) }
@@ -583,13 +571,13 @@ fn decided(decision: Decision) -> Decided {
     }
 }
 
-/// The beginning of a text that a caller may make as long as it likes.
+/// Truncates a caller-controlled string to the recorded size limit.
 fn shortened(text: &str) -> String {
     text[..text.floor_char_boundary(limits::RECORDED_TEXT_BYTES)].to_owned()
 }
 
-/// Returns whether CloudTrail says of an operation that it changes nothing. It says so of new sessions of roles, and
-/// not of those of users.
+/// Returns whether CloudTrail marks an operation as read-only. It does so for new role sessions, but not for user
+/// sessions.
 fn is_read_only(name: &str) -> bool {
     const READS: [&str; 19] = [
         "AssumeRole",
@@ -635,7 +623,7 @@ mod tests {
 
     use super::*;
 
-    /// The record of a request that was refused to a sender who has proved nothing.
+    /// Returns the record of a rejected, unauthenticated request.
     pub(super) fn record() -> audit::Record {
         let mut record = audit::Record::new(Timestamp::ZERO, Kind::Call, "secretsmanager:GetSecretValue".to_owned());
         record.actor.access_key = Some("AKIAOTHER".to_owned());
@@ -668,7 +656,7 @@ mod tests {
             (Action::AddNode, Ending::Refused(ErrorCode::AccessDenied), Some(&denied), false),
             (Action::AttachUserPolicy, Ending::Abandoned, Some(&allowed), true),
             (Action::BindCertificate, unknown, Some(&allowed), true),
-            // The lines of these changes are written when they are made.
+            // These changes are logged when they are applied.
             (Action::AddNode, Ending::Answered, Some(&allowed), false),
             (Action::BindCertificate, Ending::Answered, Some(&allowed), false),
             (Action::BindCertificate, Ending::Abandoned, None, false),

@@ -1,5 +1,5 @@
-//! The places that records go to, and the records of what never comes to the door: requests that a front refuses, and
-//! the cluster's own actions.
+//! Audit sinks, and the records of events outside the request pipeline: requests rejected by a frontend, and the
+//! cluster's own actions.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Weak};
@@ -20,20 +20,19 @@ use crate::pipeline::authorize::Action;
 use crate::pipeline::caller::{Caller, Credential};
 use crate::pipeline::resource_id::key_arn;
 
-/// Region of the services that AWS has in none. Their events are shown there, and in the first region where this one is
-/// not served.
+/// The region in which AWS shows the events of global services. If it is not served, the first region is used.
 const GLOBAL_REGION: &str = "us-east-1";
-/// Name of a request that asks for no operation of ours.
+/// Event name for a request that names no known operation.
 const UNKNOWN: (&str, &str) = ("conclave", "UnknownOperation");
 
-/// The places that records go to, and the facts of the node that they need.
+/// The audit sinks, and the node information needed to build records.
 pub(crate) struct Recording {
     recorder: Arc<dyn Recorder>,
     pub(crate) trail: Arc<dyn Trail>,
     clock: Arc<dyn Clock>,
-    /// This node's own state.
+    /// Returns this node's local state.
     state: Box<dyn Fn() -> Arc<Published> + Send + Sync>,
-    /// Region that shows the events of IAM, STS and the cluster.
+    /// The region in which IAM, STS and cluster events appear.
     global_region: Option<Region>,
     strangers: Strangers,
 }
@@ -45,7 +44,7 @@ pub(crate) enum DeletionEvent {
     Start,
     /// The secret is restored.
     Cancel,
-    /// The versions are gone for good.
+    /// The versions are permanently deleted.
     End,
 }
 
@@ -60,24 +59,21 @@ impl DeletionEvent {
     }
 }
 
-/// A request that a front refuses because no use case can take it. Nothing of it is proved.
+/// A request that a frontend rejected because no operation can handle it. None of its fields are authenticated.
 #[derive(Clone, Copy, Debug)]
 pub struct TurnedAway<'a> {
-    /// The operation, as far as the request names one.
+    /// The operation, if the request names one.
     pub operation: Option<&'a Operation>,
-    /// Id in the answer.
+    /// The request ID returned in the response.
     pub request_id: &'a str,
-    /// Address that the connection came from.
     pub peer: Option<IpAddr>,
-    /// The client's own description of itself.
     pub user_agent: Option<&'a str>,
-    /// TLS of the connection.
     pub tls: Option<TlsDetails>,
-    /// The host that the client named, over the AWS API.
+    /// The host that the client named, for AWS API requests.
     pub host: Option<&'a str>,
     /// URI in the client certificate.
     pub certificate: Option<&'a str>,
-    /// Access key that the request names.
+    /// The access key that the request claims.
     pub access_key: Option<&'a str>,
 }
 
@@ -105,23 +101,21 @@ impl Recording {
         }
     }
 
-    /// Time of a record.
     pub(super) fn now(&self) -> Timestamp {
         self.clock.now()
     }
 
-    /// Writes what the log says of a request.
     pub(super) fn log(&self, record: &super::Record<'_>) {
         self.recorder.record(record);
     }
 
-    /// Adds the record of a request whose sender has proved nothing.
+    /// Adds the record of an unauthenticated request, subject to rate limits.
     pub(super) fn add_stranger(&self, record: Record) -> Vec<Ticket> {
         self.strangers.take(record).into_iter().map(|record| self.trail.add(record)).collect()
     }
 
-    /// Account that a request without a proof is shown to: the owner of the access key that it names, or else that of
-    /// the operators.
+    /// Returns the account that sees an unauthenticated request: the owner of the claimed access key, or else the
+    /// operators' account.
     pub(super) fn account_of_stranger(&self, caller: &Caller) -> Option<AccountId> {
         let published = (self.state)();
         let state = &published.state;
@@ -133,18 +127,18 @@ impl Recording {
         owner.or_else(|| state.cluster().map(|cluster| cluster.account))
     }
 
-    /// Region that shows an event of a service.
+    /// Returns the region in which an event of `service` appears.
     pub(super) fn region_of(&self, service: &str, region: &Region) -> String {
         let is_regional = ["secretsmanager", "kms", "cloudtrail", "cloudwatch", "sns", "logs"].contains(&service);
         let region = self.global_region.as_ref().filter(|_| !is_regional).unwrap_or(region);
         region.as_str().to_owned()
     }
 
-    /// Records a request that a front refuses. `action` is that of its operation.
+    /// Records a request that a frontend rejected. `action` is the action of its operation.
     pub(crate) fn turned_away(&self, request: &TurnedAway<'_>, action: Option<Action>, error: &ApiError) {
         let event = action.zip(request.operation).and_then(|(action, operation)| {
             match action.name().split_once(':')? {
-                // Commands of administration are recorded by the names of their actions.
+                // Administrative commands are recorded under their action names.
                 event @ ("conclave", _) => Some(event),
                 (service, _) => Some((service, operation.name)),
             }
@@ -169,17 +163,16 @@ impl Recording {
         drop(self.add_stranger(record));
     }
 
-    /// Records an event of a rotation.
     pub(crate) fn rotation(&self, event: &RotationEvent<'_>) {
         self.recorder.rotation(event);
         let mut record = self.of_secret(event.kind.name(), event.secret);
         record.request_id = format!("Rotation-{}-{}", event.secret.as_str(), event.version);
-        // AWS names the function and the step, and gives no code.
+        // AWS names the function and the step, but gives no error code.
         record.failure = event.reason.map(|reason| Failure { code: String::new(), message: shortened(reason) });
         drop(self.trail.add(record));
     }
 
-    /// Records that a deleted secret or key is gone for good.
+    /// Records the permanent deletion of a secret or key.
     pub(crate) fn purged(&self, purged: Purged<'_>) {
         match purged {
             Purged::Secret(secret) => self.versions(DeletionEvent::End, secret),
@@ -187,7 +180,7 @@ impl Recording {
         }
     }
 
-    /// Records an event of all versions of a secret at once. AWS has a record for each, which would be too many for one
+    /// Records one event for all versions of a secret. AWS writes a record per version, which would be too many for a
     /// command that purges hundreds of secrets.
     pub(crate) fn versions(&self, event: DeletionEvent, secret: &Secret) {
         let mut record = self.of_secret(event.name(), &secret.arn);
@@ -196,7 +189,7 @@ impl Recording {
         drop(self.trail.add(record));
     }
 
-    /// Records an event of a key by its name in AWS KMS.
+    /// Records a key event. `name` is the event name in AWS KMS.
     pub(crate) fn key(&self, name: &str, key: &EncryptionKey) {
         let Some(region) = key.region.as_ref().or(self.global_region.as_ref()) else { return };
         let namespace = Namespace { account: key.account, region: region.clone() };
@@ -212,12 +205,12 @@ impl Recording {
         self.node("Unseal", None, Vec::new());
     }
 
-    /// Records that this node seals itself.
+    /// Records that this node is sealing itself.
     pub(crate) fn sealed(&self) {
         self.node("Seal", None, Vec::new());
     }
 
-    /// Records that this node gives its barrier terms to a sealed member.
+    /// Records that this node sent its barrier key terms to a sealed member.
     pub(crate) fn gives_terms(&self, member: NodeId, address: SocketAddr) {
         let details = vec![("member".to_owned(), Value::Text(member.to_string()))];
         self.node("PeerUnseal", Some(address.ip().to_canonical()), details);
@@ -229,7 +222,7 @@ impl Recording {
         drop(self.trail.add(Record { address, details, ..record }));
     }
 
-    /// An event of Secrets Manager on a secret.
+    /// Builds the record of a Secrets Manager service event for a secret.
     fn of_secret(&self, name: &str, secret: &SecretArn) -> Record {
         let (arn, namespace) = (secret.as_str(), secret.namespace());
         let account = namespace.as_ref().map(|namespace| namespace.account);
@@ -261,8 +254,8 @@ impl Drop for Recording {
     }
 }
 
-/// Writes the records of floods whose second has ended, and of requests that a crash cut off, for as long as the
-/// service is there.
+/// Until the service is dropped, writes each second's summaries of unauthenticated requests and completes the records
+/// of requests interrupted by a crash.
 pub(crate) async fn keep(pipeline: Weak<Pipeline<Replica>>) {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -1,4 +1,5 @@
-//! The members of requests that records show. The crate `api` lists them; all others stay out.
+//! Extracts the request fields that an audit record shows. The API definition has the allowlist; all other fields are
+//! omitted.
 
 use api::{Input, Message, Slot};
 use audit::{Record, Value};
@@ -8,19 +9,19 @@ use super::response_fields::{DATE, dated};
 use super::summaries::{summary, without_credentials};
 use super::truncate::{fit, size};
 
-/// Members by their names in CloudTrail.
+/// Fields, keyed by their CloudTrail names.
 pub(super) type Members = Vec<(String, Value)>;
 
-/// The members of a request that a record may show, as the caller sent them.
+/// The recordable fields of a request, as the caller sent them.
 #[derive(Default)]
 pub(super) struct Parameters {
     members: Members,
-    /// Size of the members as they were sent.
+    /// Size of the fields before any truncation.
     bytes: usize,
 }
 
 impl Parameters {
-    /// Copies the members out of an input.
+    /// Copies the recordable fields from an input.
     pub(super) fn of(message: &Message, input: &mut dyn Input) -> Self {
         let mut members = members(message, input);
         let bytes = size(&members);
@@ -30,8 +31,8 @@ impl Parameters {
         Self { members, bytes }
     }
 
-    /// Moves the members into a record, unless the record has them already. Oversized ones are shortened and marked.
-    /// A refused request has a smaller limit, since callers may send anything.
+    /// Moves the fields into `record`, unless it already has them. Oversized fields are truncated and marked as such. A
+    /// failed request has a smaller limit, because callers can send anything.
     pub(super) fn show(&mut self, record: &mut Record, is_refused: bool) {
         let most = if is_refused { limits::REFUSED_PARAMETERS_BYTES } else { limits::PARAMETERS_BYTES };
         if self.bytes <= most {
@@ -81,7 +82,7 @@ fn value(message: Option<&Message>, slot: Slot<'_>) -> Option<Value> {
             structures.each(&mut |entry| entries.push(Value::Map(members(message, entry))));
             Some(Value::List(entries))
         }
-        // No secret and no bytes ever, whatever the list says.
+        // Never record secrets or binary data, regardless of the allowlist.
         Slot::Secret(_) | Slot::Blob(_) | Slot::Numbers(_) | Slot::One(_) | Slot::Many(_) => None,
     }
 }
@@ -101,7 +102,7 @@ mod tests {
         in_record(Parameters::of(OPERATIONS[I::OPERATION].request, &mut input), is_refused)
     }
 
-    /// The members in the record of a request's end, which was that of its beginning before.
+    /// Returns the fields of a final record that was built from an intent record.
     fn in_record(mut parameters: Parameters, is_refused: bool) -> Members {
         let mut record = Record::new(types::Timestamp::ZERO, audit::Kind::Call, String::new());
         parameters.show(&mut record, true);
@@ -161,7 +162,7 @@ mod tests {
 
     const CANARY: &str = "canary";
 
-    /// Fills every member of an input. Secrets, bytes and tokens are canaries.
+    /// Fills every field of an input, using canaries for secrets, binary data and tokens.
     fn fill(message: &Message, input: &mut dyn Input, canaries: &mut usize) {
         for (place, field) in message.fields.iter().enumerate() {
             let mut slot = input.slot(place).unwrap();

@@ -11,9 +11,9 @@ use audit::{Record, Resource, Value};
 
 use super::{SECRET, shortened};
 
-/// Bytes of names that are added to one record. The parameters have the rest.
+/// Size limit for the names added to one record. The rest remain in the parameters.
 const ADDED_BYTES: usize = 4_096;
-/// Detail of a record whose request was authorized against `*`, and not against its first resource.
+/// Detail key marking a request that was authorized against `*` rather than its first resource.
 const POLICY_RESOURCE: &str = "policyResource";
 
 const KEY: &str = "AWS::KMS::Key";
@@ -133,7 +133,7 @@ pub(crate) fn subject(action: &str) -> Option<Subject> {
 /// Adds the resources that the authorizer has not reported.
 pub(super) fn add(record: &mut Record, action: &str) {
     let authorized = record.resources.len();
-    // Frequent reads end here. Each secret of a successful batch has a record of its own.
+    // Fast path for frequent reads. Each secret in a successful batch has its own record.
     let is_batch = record.failure.is_none() && record.name() == "BatchGetSecretValue";
     if is_batch || authorized > 0 && record.read_only {
         return;
@@ -153,7 +153,7 @@ pub(super) fn add(record: &mut Record, action: &str) {
     for (parameter, kind) in declared.iter().chain(PARAMETERS) {
         let values = match field(&record.parameters, parameter) {
             Some(Value::List(values)) => values.as_slice(),
-            // The authorizer has resolved this very name.
+            // The authorizer has already resolved this name.
             Some(_) if record.resources.iter().any(|known| known.kind == *kind) => &[],
             Some(value) => std::slice::from_ref(value),
             None => &[],

@@ -1,4 +1,4 @@
-//! The parts of an answer that its record shows. Values are passed over.
+//! Extracts the response fields that an audit record shows. Secret values are skipped.
 
 use api::{Output, Value as Told, Writer, recorded};
 use audit::Value;
@@ -7,35 +7,35 @@ use types::Timestamp;
 
 use super::request_fields::Members;
 
-/// Form of dates inside IAM's answers. Source: recorded events of AWS.
+/// Date format in IAM responses. Source: events recorded from AWS.
 const IAM_DATE: &str = "%b %-d, %Y %-I:%M:%S %p";
-/// The same of other services.
+/// Date format of the other services.
 pub(super) const DATE: &str = "%b %-d, %Y, %-I:%M:%S %p";
 
-/// The parts of an answer that its record shows.
+/// The recordable parts of a response.
 #[derive(Default)]
 pub(super) struct Answered {
-    /// Tells whether the answer has a secret, at any depth.
+    /// Whether the response contains a secret at any depth.
     pub(super) has_secret: bool,
-    /// Members that may be shown, of an answer that is kept.
+    /// The recordable fields, if the response is retained.
     pub(super) members: Members,
-    /// First ARN in an answer that is kept: that of its object.
+    /// The first ARN in a retained response, which identifies its resource.
     pub(super) arn: Option<String>,
-    /// Version of a secret that was read or made.
+    /// The secret version that was read or created.
     pub(super) version_id: Option<String>,
-    /// ARN of the key that ReEncrypt has decrypted with. The request need not name it.
+    /// ARN of the key that `ReEncrypt` decrypted with. The request need not name it.
     pub(super) source_key: Option<String>,
 }
 
 impl Answered {
-    /// Looks through an answer. Its members are kept only if records of the operation show them.
+    /// Scans a response. Its fields are retained only if `is_kept`, that is, if the operation's records show them.
     pub(super) fn of(service: &str, output: &dyn Output, is_kept: bool) -> Self {
         let date_form = if service == "iam" { IAM_DATE } else { DATE };
         let mut reader = Reader { answered: Self::default(), members: Vec::new(), is_kept, date_form, depth: 0 };
         output.members(&mut reader);
         let Reader { mut answered, members, .. } = reader;
         answered.members = match (service, &answered.arn) {
-            // Records of AWS have nothing else.
+            // AWS records only the ARN.
             ("secretsmanager", Some(arn)) => vec![("arn".to_owned(), Value::Text(arn.clone()))],
             ("secretsmanager", _) => Vec::new(),
             _ => members,
@@ -44,10 +44,10 @@ impl Answered {
     }
 }
 
-/// Reads an answer as a front writes it.
+/// Visits a response the way a frontend serializes it.
 struct Reader {
     answered: Answered,
-    /// Members of the structure that is being read.
+    /// Fields of the structure being visited.
     members: Members,
     is_kept: bool,
     date_form: &'static str,
@@ -77,7 +77,7 @@ impl Writer for Reader {
 }
 
 impl Reader {
-    /// The value, if it is kept. Structures are looked through in any case, since they may have secrets.
+    /// Converts the value if it is retained. Structures are always scanned, because they may contain secrets.
     fn value(&mut self, value: Told<'_>, is_kept: bool) -> Option<Value> {
         match value {
             Told::SecretText(_) | Told::SecretBlob(_) => self.answered.has_secret = true,
@@ -96,7 +96,7 @@ impl Reader {
             Told::Flag(flag) => return Some(Value::Flag(flag)),
             Told::Whole(number) => return i64::try_from(number).ok().map(Value::Whole),
             Told::Moment(moment) => return dated(moment, self.date_form).map(Value::Text),
-            // Policies stand in the request that made them.
+            // Policy documents are recorded with the request that created them.
             Told::Absent | Told::Number(_) | Told::Document(_) | Told::Blob(_) | Told::Map(_) => {}
         }
         None

@@ -3,27 +3,24 @@
 use state::{RotationJob, RotationResult, RotationTask};
 use types::{SecretArn, VersionId};
 
-/// An event of a rotation, by the names of AWS's own events.
+/// A rotation event type, named as in AWS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RotationEventKind {
-    /// The rotation has begun.
     Started,
     /// The new value is AWSCURRENT.
     Succeeded,
-    /// A step has failed too often.
+    /// A step exhausted its retries.
     Failed,
-    /// A person has ended the rotation.
+    /// The rotation was cancelled, superseded or rolled back.
     Abandoned,
-    /// The test of a configuration has begun.
+    /// A test of the rotation configuration started.
     TestStarted,
-    /// The test has passed.
     TestSucceeded,
-    /// The test has failed.
     TestFailed,
 }
 
 impl RotationEventKind {
-    /// The name.
+    /// Returns the CloudTrail event name.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Started => "RotationStarted",
@@ -51,17 +48,15 @@ impl RotationEventKind {
     }
 }
 
-/// Something that the cluster has done of its own accord, for audit.
+/// A rotation event initiated by the cluster, for auditing.
 #[derive(Clone, Debug)]
 pub struct RotationEvent<'a> {
-    /// The kind of the event.
     pub kind: RotationEventKind,
-    /// To which secret.
     pub secret: &'a SecretArn,
-    /// The version that the rotation makes.
+    /// The version that the rotation creates.
     pub version: &'a VersionId,
-    /// The number of the secret, which may stand in a log.
+    /// The secret's UID, which is safe to log.
     pub number: u64,
-    /// The reason of a failure, without any value.
+    /// The failure reason. Never contains a secret value.
     pub reason: Option<&'a str>,
 }

@@ -6,10 +6,10 @@ use aws_lc_rs::digest::{SHA256, digest};
 
 use super::shortened;
 
-/// Limit of a PEM text that is parsed.
+/// Maximum size of PEM input to parse.
 const CERTIFICATES_BYTES: usize = 64 << 10;
 
-/// Returns the parameter that stands in a record for a text field, if the field has a summary.
+/// Returns the parameter that replaces a text field in a record, if the field has a summary.
 pub(super) fn summary(field: &str, text: &str) -> Option<(&'static str, Value)> {
     match field {
         "Endpoint" => Some(("endpointHost", host(text).or_else(|| mail_domain(text))?)),

@@ -8,11 +8,11 @@ use super::request_fields::Members;
 
 /// Upper bound of the encoding overhead of one value or key.
 const OVERHEAD_BYTES: usize = 12;
-/// Texts up to this size are not condensed. They are names rather than documents.
+/// Strings up to this size are not condensed. They are names rather than documents.
 const NAME_BYTES: usize = 1_024;
-/// Limit of a key in a map that has to be cut.
+/// Maximum key size in a map that has to be truncated.
 const KEY_BYTES: usize = 128;
-/// Budget that each entry of a map gets at least. Entries beyond that are dropped.
+/// Minimum budget per map entry. Entries that would get less are dropped.
 const ENTRY_BYTES: usize = 128;
 
 /// Returns an upper bound of the encoded size.

@@ -1,9 +1,11 @@
-//! Unauthenticated requests. Anybody can send them and choose most of their content, so the number and the size of
-//! their records are bounded for each second, by source and in total. Every request is still counted exactly.
+//! Rate limiting for the audit records of unauthenticated requests.
 //!
-//! A request without a record of its own is added to the most specific summary that is available:
+//! Anyone can send such requests and choose most of their content, so the number and size of their records are limited
+//! per second, both per source and in total. Every request is still counted exactly.
 //!
-//! 1. that of equal requests, if one of them had its own record;
+//! A request that gets no record of its own is added to the most specific summary available:
+//!
+//! 1. that of identical requests, if one of them had its own record;
 //! 2. that of its source, account, action and error;
 //! 3. that of its account.
 
@@ -15,15 +17,15 @@ use audit::{Actor, ActorKind, Failure, Record};
 use tasks::Source;
 use types::{AccountId, Timestamp, limits};
 
-/// Individual records a second for one source.
+/// Maximum individual records per second for one source.
 const RECORDS_PER_SOURCE: usize = 50;
-/// Individual records a second for all sources.
+/// Maximum individual records per second across all sources.
 const RECORDS: usize = 200;
-/// Summaries a second that name a source.
+/// Maximum per-source summaries per second.
 const SOURCE_SUMMARIES: usize = 100;
-/// Limit of each text that the sender chooses.
+/// Size limit for each sender-controlled string.
 const TEXT_BYTES: usize = 256;
-/// Action and error code of the summary of an account.
+/// Action and error code of a per-account summary.
 const MIXED: (&str, &str) = ("conclave:UnauthenticatedRequests", "Unauthenticated");
 
 /// The unauthenticated requests of the current second.
@@ -65,7 +67,7 @@ impl Group {
 }
 
 impl Strangers {
-    /// Takes a record, and returns those that are to be written now.
+    /// Accepts a record and returns the records to write now.
     pub(super) fn take(&self, mut record: Record) -> Vec<Record> {
         let Record { user_agent, host, actor, .. } = &mut record;
         for text in [user_agent, host, &mut actor.access_key, &mut actor.certificate].into_iter().flatten() {
@@ -82,12 +84,12 @@ impl Strangers {
         due
     }
 
-    /// Returns the records of seconds that have ended.
+    /// Returns the summaries of the previous second once it has elapsed.
     pub(super) fn ended(&self, now: Timestamp) -> Vec<Record> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).ended(now)
     }
 
-    /// Returns all records that wait for the end of their second.
+    /// Drains all pending summaries.
     pub(super) fn rest(&self) -> Vec<Record> {
         take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner).summaries).into_values().collect()
     }
@@ -134,7 +136,7 @@ impl Second {
     }
 }
 
-/// Removes what the requests of one source need not have in common.
+/// Removes the fields that can differ between requests from one source.
 fn anonymous(record: Record) -> Record {
     let Record { time, kind, action, read_only, region, account, request_id, address, failure, count, .. } = record;
     Record {
@@ -164,7 +166,7 @@ mod tests {
         let strangers = Strangers::default();
         let passed = (0..500).map(|_| strangers.take(refused([10, 0, 0, 1], 5_100)).len()).sum::<usize>();
         assert_eq!(passed, 10);
-        // Another sender is not in its shadow.
+        // The flood does not hide another sender.
         assert_eq!(strangers.take(refused([10, 0, 0, 2], 5_200)).len(), 1);
         assert!(strangers.ended(Timestamp::from_millis(5_999)).is_empty());
         let ended = strangers.ended(Timestamp::from_millis(6_000));

@@ -1,7 +1,7 @@
-//! The last use of each access key, by which an administrator sees which keys are not needed any more.
+//! Tracks when each access key was last used, so that administrators can find unused keys.
 //!
-//! The date is true to the hour: each key is dated once an hour, in one command with the other keys that were used
-//! shortly after it. No request waits for that, and a node that stops forgets the uses that it has gathered.
+//! The timestamp is accurate to one hour: each key is updated at most once an hour, batched into one command with other
+//! keys used shortly after it. Requests do not wait for the update, and a node that stops loses its pending batch.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,12 +14,12 @@ use types::{AccessKeyId, Principal, ProposalId, Region, Timestamp, limits};
 use crate::pipeline::caller::SignatureCheck;
 use crate::pipeline::replicated::{Propose, Replicated, proposer};
 
-/// Greatest age of a key's date while the key is used.
+/// Maximum staleness of an active key's last-used timestamp.
 const PRECISION: Duration = Duration::from_hours(1);
-/// Time for which uses are gathered.
+/// How long uses are batched before they are proposed.
 const GATHER: Duration = Duration::from_secs(10);
 
-/// Gathers uses of access keys.
+/// Batches last-used updates for access keys.
 pub(crate) struct KeyUses {
     gathered: Mutex<Gathered>,
     propose: Box<Propose>,
@@ -28,7 +28,7 @@ pub(crate) struct KeyUses {
 #[derive(Default)]
 struct Gathered {
     uses: BTreeMap<AccessKeyId, KeyUse>,
-    /// The latest state on which one of them was to be dated.
+    /// The highest applied index at which a use in this batch was observed.
     decided_at: u64,
 }
 
@@ -37,7 +37,7 @@ impl KeyUses {
         Arc::new(Self { gathered: Mutex::default(), propose: proposer(replicated) })
     }
 
-    /// Notes that a key has signed a request, if that is not known well enough. Nothing comes of it when too many wait.
+    /// Records that a key signed a request, unless its timestamp is recent enough. Drops the use if the batch is full.
     pub(crate) fn note(
         self: &Arc<Self>,
         signature: &dyn SignatureCheck,
@@ -67,7 +67,7 @@ impl KeyUses {
         }
     }
 
-    /// Has all that was gathered dated.
+    /// Proposes the pending batch.
     pub(crate) async fn propose(&self) {
         let Gathered { uses, decided_at } = std::mem::take(&mut *self.lock());
         if uses.is_empty() {
@@ -85,7 +85,7 @@ impl KeyUses {
     }
 
     fn lock(&self) -> MutexGuard<'_, Gathered> {
-        // An insertion that was cut short leaves a use or none.
+        // Poisoning is harmless: an interrupted insertion either added the use or did not.
         self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,9 +1,9 @@
-//! Authentication: the principal that a request's credential proves, on one state.
+//! Authentication: resolves a request's credential to a principal, using one snapshot of the state.
 //!
-//! A session that was begun with a client certificate rests on that certificate, on both fronts, and so do the sessions
-//! that are begun in it. Over gRPC a session token is good only with the certificate that it was begun with, because no
-//! signature proves there that the sender knows the secret half of the credentials. So a session that was begun over
-//! the AWS API is good over gRPC only if it rests on a certificate, and with that certificate.
+//! A session created with a client certificate depends on that certificate in both APIs, as do sessions derived from
+//! it. Over gRPC, a session token is valid only together with that certificate, because there is no signature to show
+//! that the sender knows the secret access key. A session created through the AWS API is therefore usable over gRPC
+//! only if it depends on a certificate, and only with that certificate.
 
 pub(crate) mod access_key_usage;
 pub(crate) mod session;
@@ -23,19 +23,19 @@ use session::{Purpose, Session, Sessions};
 
 const NOT_STARTED: &str = "The cluster is being started. Try again in a moment.";
 
-/// The principal that a credential has proved.
+/// An authenticated principal.
 pub(crate) struct Proved {
     pub(crate) principal: Principal,
-    /// The session that the credential is of.
+    /// The session, if the credential belongs to one.
     pub(crate) session: Option<Arc<Session>>,
 }
 
-/// Checks credentials, and keeps the secrets of access keys and the tokens of sessions opened.
+/// Verifies credentials, and caches decrypted secret access keys and session tokens.
 pub(crate) struct Authenticator {
     barrier: Arc<Barrier>,
     secrets: Opened<AccessKeyId, Zeroizing<Vec<u8>>>,
     sessions: Sessions,
-    /// Certificates that the log has named as bound to nobody.
+    /// Unbound certificates that were logged recently.
     told: Lately,
 }
 
@@ -45,9 +45,9 @@ impl Authenticator {
         Self { barrier, secrets: Opened::new(limits::OPENED_ACCESS_KEYS), sessions, told: Lately::default() }
     }
 
-    /// Tells operators of a caller whose certificate is bound to nobody.
+    /// Logs a rate-limited warning if the caller's certificate is not bound to a principal.
     pub(crate) fn tell_unbound(&self, caller: &Caller, state: &State) {
-        // Before there is a root, nobody can be bound.
+        // No certificate can be bound before the cluster has a root user.
         let is_unbound = |uri: &&str| state.cluster().is_some() && binding(uri, state).is_none();
         let unbound = caller.credential.certificate().filter(is_unbound);
         if let Some(certificate) = unbound.filter(|uri| self.told.is_due(uri)) {
@@ -60,7 +60,7 @@ impl Authenticator {
         }
     }
 
-    /// Returns whether a credential belongs to the cluster, whoever uses it.
+    /// Returns whether the cluster recognizes a credential. Does not verify that the caller owns it.
     pub(crate) fn knows(&self, credential: &Credential, state: &State) -> bool {
         match credential {
             Credential::Certificate(uri) | Credential::CertificateWithSession { uri, .. } => {
@@ -75,7 +75,7 @@ impl Authenticator {
         }
     }
 
-    /// The principal and the session that a token names. Nothing is proved by that.
+    /// Returns the principal and session that a token claims, without authenticating the caller.
     pub(crate) fn claimed(&self, credential: &Credential, state: &State) -> Option<Proved> {
         let session = match credential {
             Credential::CertificateWithSession { token, .. } => {
@@ -88,11 +88,11 @@ impl Authenticator {
         Some(Proved { principal: session.principal(state)?, session: Some(session) })
     }
 
-    /// The principal that the credential proves.
+    /// Verifies a credential and returns its principal.
     ///
     /// # Errors
-    /// UnrecognizedClient for a key, a certificate or a session that the state does not know, InvalidSignature,
-    /// ExpiredToken; ServiceUnavailable on a state without root, which knows nobody yet.
+    /// UnrecognizedClient for an unknown access key, certificate or session; InvalidSignature; ExpiredToken;
+    /// ServiceUnavailable if the cluster has no root user yet.
     pub(crate) fn authenticate(
         &self,
         credential: &Credential,
@@ -105,7 +105,7 @@ impl Authenticator {
         match credential {
             Credential::Certificate(uri) => {
                 let binding = binding(uri, state).ok_or_else(|| not_bound(uri))?;
-                // A certificate whose account is closed is bound all the same.
+                // A certificate of a closed account is still bound, but has no principal.
                 let principal = state.principal_of_binding(binding).ok_or(ErrorCode::UnrecognizedClient)?;
                 Ok(Proved::for_long(principal))
             }
@@ -131,20 +131,20 @@ impl Authenticator {
         Session::of_ticket(&self.barrier, state, Purpose::Cookie, cookie).map(Arc::new)
     }
 
-    /// Drops what was opened of access keys and sessions that prove nothing any more.
+    /// Evicts deleted or inactive access keys and expired sessions from the caches.
     pub(crate) fn forget_unusable(&self, state: &State) {
         self.secrets.retain(|id, _| state.access_key(id).is_some_and(|key| key.active));
         self.sessions.forget_ended(state.time());
     }
 
-    /// Number of secrets that are opened.
+    /// Returns the number of cached secret access keys.
     #[cfg(test)]
     pub(crate) fn opened(&self) -> usize {
         self.secrets.len()
     }
 
     fn signer(&self, check: &dyn SignatureCheck, state: &State) -> Result<Proved, ApiError> {
-        // A key whose account is closed is answered like one that does not exist.
+        // A key of a closed account is treated as if it did not exist.
         let is_in_use = |key: &&Arc<AccessKey>| key.active && state.principal_of_key(key).is_some();
         let Some(key) = state.access_key(check.access_key_id()).filter(is_in_use) else {
             check.verify(None)?;
@@ -155,7 +155,8 @@ impl Authenticator {
         state.principal_of_key(key).map(Proved::for_long).ok_or_else(|| ErrorCode::UnrecognizedClient.into())
     }
 
-    /// The signature comes before the end of the session, so that who lacks the secret learns nothing of it.
+    /// Verifies the signature before checking expiry, so that a caller without the secret key learns nothing about the
+    /// session.
     fn session_of_signer(
         &self,
         check: &dyn SignatureCheck,
@@ -186,7 +187,8 @@ impl Proved {
         Self { principal, session: None }
     }
 
-    /// The principal of a session, whichever front its token came by.
+    /// Checks that a session is neither expired nor revoked, and returns its principal. Used for tokens from every
+    /// frontend.
     pub(crate) fn in_session(session: Arc<Session>, state: &State, now: Timestamp) -> Result<Self, ApiError> {
         if session.has_ended(now) {
             return Err(ErrorCode::ExpiredToken.into());
@@ -200,7 +202,7 @@ impl Proved {
     }
 }
 
-/// Refuses a certificate that is bound to nobody. A session that was begun with it would be good for nothing.
+/// Rejects an unbound client certificate, since a session created with it would be unusable.
 ///
 /// # Errors
 /// UnrecognizedClient.
@@ -224,6 +226,6 @@ fn not_bound(uri: &str) -> ApiError {
 }
 
 fn binding<'s>(uri: &str, state: &'s State) -> Option<&'s Arc<Binding>> {
-    // Fronts do not say which authority has signed, so a binding to one of them authenticates nobody.
+    // Frontends do not report which CA signed the certificate, so a binding that is pinned to a CA never matches.
     state.binding(&CertificateName::Uri(uri.into())).filter(|binding| binding.pinned_ca.is_none())
 }

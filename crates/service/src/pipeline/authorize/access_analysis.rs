@@ -1,6 +1,7 @@
-//! The conditions on which a principal has access to a secret, from the layers that [`decide`](super::decide) weighs.
+//! Computes the conditions under which a principal can access a secret, from the same policy layers that
+//! [`decide`](super::decide) evaluates.
 //!
-//! An action that needs the KMS key of the secret is subject to the conditions of that key too.
+//! An action that needs the secret's KMS key is also subject to the conditions on that key.
 
 use policy::{Access, Context, Kind, Layer, Layers, Named, Policy, ResourceLayer, Rule, Subject, SubjectKind};
 use state::{BuiltInPolicy, KeyManager};
@@ -16,15 +17,16 @@ use crate::secrets::KeyUse;
 
 const AS_ROOT: &str = "root of the account";
 
-/// The terms on which a principal is allowed.
+/// The conditions under which a principal is allowed.
 pub(crate) struct Terms {
-    /// Conditions that a request must meet; empty if every request is allowed.
+    /// Conditions that a request must meet. Empty if access is unconditional.
     pub(crate) conditions: Vec<String>,
-    /// The statement that allows it, in words.
+    /// A description of the statement that allows access.
     pub(crate) reason: String,
 }
 
-/// The terms of the view's principal; `None` if it is never allowed. `asker` is the view of the caller.
+/// Returns the access conditions for the principal of `view`, or `None` if it is never allowed. `asker` is the caller's
+/// request context.
 pub(crate) fn terms(
     asker: &RequestContext<'_>,
     ctx: &RequestContext<'_>,
@@ -40,7 +42,8 @@ pub(crate) fn terms(
 }
 
 impl Terms {
-    /// Adds the conditions on which a key may be used. They quote its policy, which the caller may be unable to read.
+    /// Adds the conditions for using a key. They quote the key policy, so they are redacted unless the caller may read
+    /// it.
     fn add_key(&mut self, asker: &RequestContext<'_>, used: &KeyUse<'_>, mut conditions: Vec<String>) {
         let (id, action) = (used.key.id, used.action.name());
         if !conditions.is_empty() && !may_quote_policy(asker, used) {
@@ -55,7 +58,7 @@ impl Terms {
     }
 }
 
-/// The terms on one object.
+/// Returns the access conditions for a single object.
 fn terms_on(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Option<Terms> {
     if cross_account::denied(ctx, action, object, None).is_some() {
         return None;
@@ -71,8 +74,8 @@ fn terms_on(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Op
     policy::access(&subject, (action.name(), object.arn()), (&context, depends_on_request), &layers).map(told)
 }
 
-/// The terms that a secret's policy sets for a principal of another account, as if that account allowed it everything.
-/// Nothing is known of that principal, so all conditions but those of time stay open.
+/// Returns the conditions that a secret's policy imposes on a principal in another account, assuming that its own
+/// account allows everything. Nothing is known about that principal, so only time conditions are evaluated.
 pub(crate) fn terms_of_stranger(
     ctx: &RequestContext<'_>,
     action: Action,
@@ -95,8 +98,8 @@ pub(crate) fn terms_of_stranger(
     Some(terms)
 }
 
-/// The conditions on which a principal of another account may use a key; `None` if it never may, as with the default
-/// key.
+/// Returns the conditions under which a principal in another account may use a key, or `None` if it never may, as with
+/// the default key.
 fn key_conditions_of_stranger(
     ctx: &RequestContext<'_>,
     used: &KeyUse<'_>,
@@ -120,8 +123,8 @@ fn key_conditions_of_stranger(
     Some(access.conditions)
 }
 
-/// Returns whether a request can bring a key. The tags of a secret and of a principal are the same in all requests,
-/// and so are the keys of KMS when Secrets Manager calls it.
+/// Returns whether a condition key can vary between requests. Resource and principal tags cannot, nor can KMS condition
+/// keys when Secrets Manager calls KMS.
 fn depends_on_request(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     !key.contains(":resourcetag/") && !key.contains(":principaltag/") && !key.starts_with("kms:")

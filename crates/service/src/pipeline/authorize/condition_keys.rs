@@ -1,6 +1,6 @@
-//! The condition keys of a request: its caller, its time and origin, its object, and its own members.
+//! Collects a request's IAM condition keys from its caller, time, origin, resource and parameters.
 //!
-//! A key is there only if it has a value: the operators tell a key that is absent from one that is empty.
+//! A key is set only if it has a value, because condition operators distinguish an absent key from an empty one.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,7 @@ use super::object::{KeyObject, Object, SecretObject};
 use crate::pipeline::RequestContext;
 use crate::pipeline::caller::Caller;
 
-/// The host by which Secrets Manager is known to policies of keys that it uses for a caller.
+/// The service name that key policies see when Secrets Manager uses a key on a caller's behalf.
 const SECRETS_MANAGER: &str = "secretsmanager.amazonaws.com";
 
 /// Collects the condition keys of one request.
@@ -24,42 +24,41 @@ impl<'c, 'v> Conditions<'c, 'v> {
         Self(context)
     }
 
-    /// The condition keys of the time of the request.
+    /// Sets the keys for the request time.
     pub(super) fn of_moment(&mut self, now: Timestamp) {
         self.set_some("aws:CurrentTime", date(now));
         self.set("aws:EpochTime", (now.as_millis() / 1_000).to_string());
     }
 
-    /// The condition keys of the connection that the request came by.
+    /// Sets the keys that describe the caller's connection.
     pub(super) fn of_connection(&mut self, caller: &'v Caller) {
         self.flag("aws:SecureTransport", true);
         self.set_some("aws:SourceIp", caller.peer.map(|ip| ip.to_canonical().to_string()));
         self.set_some("aws:UserAgent", caller.user_agent.as_deref());
     }
 
-    /// A key with one value.
     pub(crate) fn set(&mut self, key: &'static str, value: impl Into<Cow<'v, str>>) {
         self.0.set(key, value);
     }
 
-    /// A key whose value may be absent.
+    /// Sets a key if it has a value.
     pub(crate) fn set_some(&mut self, key: &'static str, value: Option<impl Into<Cow<'v, str>>>) {
         if let Some(value) = value {
             self.0.set(key, value);
         }
     }
 
-    /// A key of type Bool.
+    /// Sets a Bool key.
     pub(crate) fn flag(&mut self, key: &'static str, value: bool) {
         self.0.set(key, if value { "true" } else { "false" });
     }
 
-    /// A key with several values; without any it is absent.
+    /// Sets a multivalued key. With no values, the key stays absent.
     pub(crate) fn set_many(&mut self, key: &'static str, values: impl IntoIterator<Item = impl Into<Cow<'v, str>>>) {
         self.0.set_many(key, values);
     }
 
-    /// `aws:RequestTag/KEY` and `aws:TagKeys` of the tags that a request sets.
+    /// Sets `aws:RequestTag/KEY` and `aws:TagKeys` for the tags in a request.
     pub(crate) fn request_tags(&mut self, tags: &'v [Tag]) {
         for tag in tags {
             self.0.set(format!("aws:RequestTag/{}", tag.key), &*tag.value);
@@ -67,12 +66,12 @@ impl<'c, 'v> Conditions<'c, 'v> {
         self.0.set_many("aws:TagKeys", tags.iter().map(|tag| &*tag.key));
     }
 
-    /// A key of an identity provider's issuer.
+    /// Sets an identity provider's key `ISSUER:key`.
     pub(crate) fn set_of(&mut self, issuer: &str, key: &str, value: impl Into<Cow<'v, str>>) {
         self.0.set(format!("{issuer}:{key}"), value);
     }
 
-    /// A key for each tag, behind that prefix.
+    /// Sets one key per tag, named `prefix` followed by the tag key.
     pub(crate) fn tags(&mut self, prefix: &str, tags: &'v [Tag]) {
         for tag in tags {
             self.0.set(format!("{prefix}{}", tag.key), &*tag.value);
@@ -80,7 +79,7 @@ impl<'c, 'v> Conditions<'c, 'v> {
     }
 }
 
-/// The condition keys of a request on an object, but for those that the request itself has.
+/// Returns the condition keys for the caller and the resource, without those from request parameters.
 pub(super) fn of<'v>(ctx: &'v RequestContext<'_>, object: &'v Object<'v>) -> Context<'v> {
     let mut context = Context::with_capacity(32);
     let mut conditions = Conditions(&mut context);
@@ -96,7 +95,7 @@ pub(super) fn of<'v>(ctx: &'v RequestContext<'_>, object: &'v Object<'v>) -> Con
     context
 }
 
-/// Adds what the request itself says.
+/// Adds the condition keys that `from` sets.
 pub(super) fn add<'v>(context: &mut Context<'v>, from: impl FnOnce(&mut Conditions<'_, 'v>)) {
     from(&mut Conditions(context));
 }
@@ -132,7 +131,7 @@ fn of_caller<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_
     super::sessions::of_session(conditions, ctx);
 }
 
-/// A moment as policies write it.
+/// Formats a timestamp for date conditions.
 pub(super) fn date(at: Timestamp) -> Option<String> {
     let seconds = i64::try_from(at.as_millis() / 1_000).ok()?;
     Date::from_second(seconds).ok().map(|date| date.to_string())
@@ -153,7 +152,8 @@ fn of_secret<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v SecretObject<'
 fn of_key<'v>(conditions: &mut Conditions<'_, 'v>, object: &'v KeyObject<'v>, ctx: &'v RequestContext<'_>) {
     conditions.set_some("kms:CallerAccount", ctx.principal.account().map(|account| account.to_string()));
     if object.is_via_secrets {
-        // The service of that region asks for it, and that is another one where a replica's key is used.
+        // The calling service is the one in the key's region, which differs from the request's region for a replica's
+        // key.
         let region = object.key.and_then(|key| key.region.as_ref()).unwrap_or(&ctx.namespace.region);
         conditions.set("kms:ViaService", format!("secretsmanager.{region}.amazonaws.com"));
         conditions.flag("aws:ViaAWSService", true);

@@ -1,12 +1,13 @@
-//! The border between accounts: a caller sees nothing of another account that does not let it in.
+//! Account isolation and cross-account access. A caller can observe nothing in another account unless that account
+//! grants access.
 //!
-//! A request that names something of another account by its full ARN is decided in that account, by the policies of the
-//! caller and by the policy of the object. If both allow it, the request goes on as if the caller were in that account.
-//! If not, it goes on in the caller's own account. The object is not there, so the same code answers as for an object
-//! that exists nowhere, and the caller learns nothing.
+//! A request that names another account's resource by full ARN is authorized in that account, against both the caller's
+//! policies and the resource's policy. If both allow it, the request proceeds in the owner's account. Otherwise it
+//! proceeds in the caller's own account, where the resource does not exist. It then takes the same code path as a
+//! request for a nonexistent resource, so the caller learns nothing.
 //!
-//! Only full ARNs lead to another account, and of KMS only the operations for which AWS has it. A test asks every
-//! operation for objects of another account.
+//! Only full ARNs cross accounts, and in KMS only for the operations for which AWS supports it. A test calls every
+//! operation on another account's resources.
 
 use policy::Scope;
 use types::{AccountId, ApiError, Principal};
@@ -18,12 +19,13 @@ use crate::pipeline::RequestContext;
 const ROOT_ONLY: &str = "because only root may change the certificate authorities or add an unseal provider";
 
 impl RequestContext<'_> {
-    /// Returns whether the request is in the account of its caller.
+    /// Returns whether the request runs in the caller's own account.
     pub(crate) fn is_at_home(&self) -> bool {
         self.principal.account().is_none_or(|account| account == self.namespace.account)
     }
 
-    /// The view of the account that what the request names belongs to, if it is another one and lets the caller in.
+    /// Returns a request context for the account that owns the requested resource, if that is another account and it
+    /// grants the caller access.
     pub(crate) fn abroad(&self, action: Action, request: &dyn Target) -> Option<Self> {
         let account = request.owner().filter(|account| *account != self.namespace.account)?;
         if !action.crosses_accounts() || !self.state().is_open(account) {
@@ -41,7 +43,7 @@ impl RequestContext<'_> {
         is_let_in.then_some(there)
     }
 
-    /// The same request in the account of its caller.
+    /// Returns this request context in the caller's own account.
     pub(crate) fn at_home(&self) -> Self {
         self.in_account(self.principal.account().unwrap_or(self.namespace.account))
     }
@@ -53,8 +55,8 @@ impl RequestContext<'_> {
     }
 }
 
-/// The refusal of actions that no policy can allow: administration of the cluster by a tenant, root-only actions by
-/// anyone else, and the use of an object without a policy of its own by another account.
+/// Denies actions that no policy can allow: cluster administration by a tenant, root-only actions by anyone but root,
+/// and cross-account use of a resource that has no resource policy.
 pub(super) fn denied(
     ctx: &RequestContext<'_>,
     action: Action,
@@ -74,7 +76,7 @@ pub(super) fn denied(
     Some(whatever_the_policies(ctx, action, given, &reason))
 }
 
-/// The refusal of a root-only scope of an action to anyone else.
+/// Denies a root-only scope of an action to anyone but root.
 pub(super) fn denied_in_scope(ctx: &RequestContext<'_>, action: Action, scope: Option<Scope>) -> Option<Denied> {
     let is_denied = scope.is_some_and(Scope::is_root_only) && !is_root(ctx);
     is_denied.then(|| whatever_the_policies(ctx, action, None, ROOT_ONLY))

@@ -1,10 +1,11 @@
-//! Explanations of decisions: the same layers, objects and condition keys that [`decide`](super::decide) weighs, with
-//! all findings.
+//! Explains authorization decisions in full, using the same policy layers, resources and condition keys as
+//! [`decide`](super::decide).
 //!
-//! A question is answered from the state at hand, as if another principal had made the request. The caller needs the
-//! permission to simulate, and the permission to read the policy of the object, since an answer quotes both.
+//! The request is evaluated against the given state as if another principal had made it. The caller needs permission to
+//! simulate and permission to read the resource's policy, because an explanation quotes both identity and resource
+//! policies.
 //!
-//! An action that needs the KMS key of a secret is explained as allowed only if the key allows it too.
+//! An action that needs a secret's KMS key is reported as allowed only if the key allows it too.
 
 use policy::{Context, Explanation, Layer, Layers, Outcome, Scope};
 use state::KeyManager;
@@ -18,11 +19,11 @@ use crate::iam::messages::{ExplainDecisionOutput, ExplainedStatement, Position};
 use crate::pipeline::RequestContext;
 use crate::secrets::{KeyUse, key_uses};
 
-/// Explains the answer that the principal of the view would get. `given` are the condition keys that the request would
-/// have; they replace the ones that the cluster fills in by itself. `asker` is the view of the caller.
+/// Explains the decision that the principal of `view` would get. `given` holds the request's condition keys, which
+/// override the defaults. `asker` is the caller's request context.
 ///
 /// # Errors
-/// InternalService for a principal that makes no requests.
+/// InternalService for a principal that cannot make requests.
 pub(crate) fn explain(
     asker: &RequestContext<'_>,
     ctx: &RequestContext<'_>,
@@ -59,7 +60,7 @@ pub(crate) fn explain(
     Ok(explained)
 }
 
-/// The uses of KMS keys that an action on an object needs.
+/// Returns the KMS key operations that an action on an object requires.
 pub(super) fn keys_of<'v>(ctx: &'v RequestContext<'_>, action: Action, object: &Object<'_>) -> Vec<KeyUse<'v>> {
     match object {
         Object::Secret(SecretObject { secret: Some(secret), .. }) => key_uses(action, secret, ctx.state()),
@@ -67,19 +68,19 @@ pub(super) fn keys_of<'v>(ctx: &'v RequestContext<'_>, action: Action, object: &
     }
 }
 
-/// Returns whether the caller may see the policy of a key.
+/// Returns whether the caller may read a key's policy.
 pub(super) fn may_quote_policy(asker: &RequestContext<'_>, used: &KeyUse<'_>) -> bool {
     let key = Object::Key(super::KeyObject::found(used.key, asker));
     must_be_allowed(asker, Action::GetKeyPolicy, &key, None).is_ok()
 }
 
-/// The scope of an action that the given condition keys name.
+/// Returns the action scope that the given condition keys specify.
 fn given_scope(action: Action, given: &[(String, Vec<String>)]) -> Option<Scope> {
     let (_, values) = given.iter().rfind(|(key, _)| key.eq_ignore_ascii_case(Scope::KEY))?;
     Scope::ALL.iter().copied().find(|scope| scope.action() == action && values.iter().any(|name| name == scope.name()))
 }
 
-/// Explains the decision on one object.
+/// Explains the decision for a single object.
 fn explain_one(
     ctx: &RequestContext<'_>,
     action: Action,
@@ -112,10 +113,10 @@ fn explain_one(
     Ok(told(&explain(&Layers { granted: true, ..layers }), action))
 }
 
-/// The condition keys that all requests of the view's principal have.
+/// Returns the condition keys common to all requests by the principal of `view`.
 pub(super) fn shared_keys<'v>(ctx: &'v RequestContext<'_>, action: Action, object: &'v Object<'v>) -> Context<'v> {
     let mut context = condition_keys::of(ctx, object);
-    // These keys belong to the caller that asks.
+    // These keys describe the caller, not the simulated principal.
     context.remove("aws:SourceIp");
     context.remove("aws:UserAgent");
     if action == Action::GetSecretValue {
@@ -124,7 +125,7 @@ pub(super) fn shared_keys<'v>(ctx: &'v RequestContext<'_>, action: Action, objec
     context
 }
 
-/// An answer on which no policy had a say.
+/// Builds the explanation of a decision that involved no policy.
 fn without_policies(outcome: Outcome, layer: Layer, reason: String) -> ExplainDecisionOutput {
     ExplainDecisionOutput {
         decision: outcome.eval_decision(),

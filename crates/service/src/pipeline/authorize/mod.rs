@@ -1,21 +1,20 @@
-//! The gate: the only module that decides on requests, and the only one that makes an [`Authorized`] request. Every use
-//! case takes one.
+//! Authorization. Only this module can construct an [`Authorized`] request, and every use case requires one.
 //!
-//! A request says what it acts on and which condition keys it has ([`Target`]): each feature implements it in its
-//! `targets.rs`. A decision is made on one state, the one that the request is served on or planned
-//! on. It weighs the policies of the caller, the boundary, the policy of the object and its grants, by the rules of the
-//! crate `policy`. It comes before any look whether the object exists.
+//! Each request type declares its resource and condition keys by implementing [`Target`]. A decision uses one snapshot
+//! of the state: the one on which the request is served or planned. It evaluates the caller's policies, the permissions
+//! boundary, the resource policy and grants, following the rules of the `policy` crate. It is made before any check
+//! that the resource exists.
 //!
 //! # Decisions
-//! * What comes beside the request is decided here too: each secret of a batch, the source of a ReEncrypt, the key
-//!   behind an alias, and the key of a value, for which AWS asks KMS in the name of the caller.
-//! * The policy of a key limits every principal, root included. The service's own keys are used through the service by
-//!   every principal that may use the secret.
-//! * What a request does besides needs its own permission: to tag what it makes ([`may_tag`]), to replicate a new
-//!   secret, and to delete the secret that a replica replaces by force ([`may_overwrite`]). AWS asks for the first two.
-//!   Its rule for the third is not known; without the permission a secret would be gone at once, without a recovery
-//!   window. The command names the secrets that give way, and `apply` answers Conflict if it finds other secrets there
-//!   or if their policies have changed.
+//! * Secondary resources are authorized here too: each secret in a batch, the source of a ReEncrypt, the target key of
+//!   an alias, and the key of a secret value, for which AWS calls KMS on the caller's behalf.
+//! * A key policy applies to every principal, including root. Service-managed keys can be used through the service by
+//!   any principal that may use the secret.
+//! * Side effects need their own permission: tagging a new resource ([`may_tag`]), replicating a new secret, and
+//!   deleting a secret that a replica forcibly overwrites ([`may_overwrite`]). AWS requires the first two. Its rule for
+//!   the third is unknown, but without this check a secret could be deleted immediately, with no recovery window. The
+//!   command lists the secrets to overwrite, and `apply` returns Conflict if it finds different secrets or their
+//!   policies have changed.
 
 pub(crate) mod access_analysis;
 mod condition_keys;
@@ -47,44 +46,36 @@ use super::RequestContext;
 use super::budget::too_much;
 use super::resource_id::SecretTarget;
 
-/// The name of a secret's policy in decisions.
 const RESOURCE_POLICY: &str = "resource policy";
-/// The name of a key's policy in decisions.
 const KEY_POLICY: &str = "key policy";
-/// The name of a topic's policy in decisions.
 const TOPIC_POLICY: &str = "topic policy";
 const DEFAULT_KEY_ABROAD: &str = "You can't access a secret from a different AWS account if you encrypt the secret \
                                   with the default KMS service key.";
 
-/// The name of a role's trust policy in decisions.
 const TRUST_POLICY: &str = "trust policy";
 
-/// The effect of a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The action may be done.
     Allow,
-    /// The action may not be done.
     Deny,
 }
 
-/// A decision with its trace: which layer, policy and statement it rests on.
+/// An authorization decision, with the layer, policy and statement that produced it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// The effect.
     pub effect: Effect,
-    /// The layer that allowed, that denied, or that had nothing to allow it by.
+    /// The layer that allowed or denied the request, or that lacked an allowing statement.
     pub layer: policy::Layer,
-    /// The policy, when one has a matching statement.
+    /// The policy with the matching statement, if any.
     pub policy: Option<Arc<str>>,
-    /// The id of the statement, or its number in the policy if it has no id.
+    /// The statement's `Sid`, or its index in the policy if it has none.
     pub statement: Option<Arc<str>>,
-    /// The object of the request, for the audit trail.
+    /// The request's resource, for the audit trail.
     pub resource: Option<Resource>,
 }
 
 impl Decision {
-    /// A decision that rests on no policy.
+    /// Creates a decision that involved no policy.
     pub(crate) const fn without_policy(effect: Effect, layer: policy::Layer) -> Self {
         Self { effect, layer, policy: None, statement: None, resource: None }
     }
@@ -101,32 +92,32 @@ impl Decision {
     }
 }
 
-/// The object of a request, and its condition keys.
+/// Declares the resource and condition keys of a request.
 pub(crate) trait Target {
-    /// The resource as the caller wrote it, so that a denial tells nothing that the caller does not know. `None` for
-    /// actions without a resource.
+    /// Returns the resource as the caller wrote it, so that a denial reveals nothing new. `None` for actions without a
+    /// resource.
     fn resource(&self) -> Option<&str>;
 
-    /// The object that the request acts on, on one state.
+    /// Resolves the resource that the request acts on in the current state.
     fn object<'v>(&'v self, ctx: &'v RequestContext<'_>) -> Object<'v>;
 
-    /// The condition keys of the request itself, beside those of its caller and its object.
+    /// Sets the condition keys that come from request parameters.
     fn conditions<'v>(&'v self, keys: &mut Conditions<'_, 'v>, _: &'v RequestContext<'_>) {
         keys.set_some(Scope::KEY, self.scope().map(Scope::name));
     }
 
-    /// The part of its action that the request is, if the action has several.
+    /// Returns the request's scope, if its action has several.
     fn scope(&self) -> Option<Scope> {
         None
     }
 
-    /// The account of what the request names in full; `None` where that can only be the caller's own.
+    /// Returns the account in the resource's ARN, or `None` if the resource can only be in the caller's account.
     fn owner(&self) -> Option<AccountId> {
         None
     }
 }
 
-/// A request that its principal may make.
+/// A request that has passed authorization.
 #[derive(Debug)]
 pub(crate) struct Authorized<'r, T>(&'r T);
 
@@ -138,10 +129,10 @@ impl<T> Deref for Authorized<'_, T> {
     }
 }
 
-/// Lets the request pass or refuses it, in any case leaving the decision in `trace`.
+/// Authorizes a request. The decision is stored in `trace`, whether it is allowed or denied.
 ///
 /// # Errors
-/// AccessDenied, in the words of AWS.
+/// AccessDenied, with AWS's message.
 pub(crate) fn authorize<'r, T: Target>(
     ctx: &RequestContext<'_>,
     action: Action,
@@ -173,7 +164,7 @@ pub(crate) fn authorize_any(
             Ok(())
         }
         Err(denied) => {
-            // Only the owner of a role may know why it refuses a caller, and whether it exists.
+            // Only a role's owner may learn whether it exists and why it rejects a caller.
             let is_role_abroad = matches!(object, Object::Role(_))
                 && resource.as_ref().is_some_and(|role| role.account != Some(ctx.namespace.account));
             let decision = match is_role_abroad {
@@ -186,13 +177,13 @@ pub(crate) fn authorize_any(
     }
 }
 
-/// The object of a request as the audit trail shows it, for a decision that was made on another object.
+/// Returns the request's resource for the audit trail, when the decision was made on a different resource.
 pub(crate) fn recorded_resource(ctx: &RequestContext<'_>, request: &dyn Target) -> Option<Resource> {
     request.object(ctx).recorded(ctx, false)
 }
 
-/// Returns whether a policy that has a say about a request asks for the tags of secrets, or for other facts that change
-/// like them.
+/// Returns whether an applicable policy depends on secret tags, or on other secret metadata that changes in the same
+/// way.
 pub(crate) fn rests_on_tags(ctx: &RequestContext<'_>, request: &dyn Target) -> bool {
     let of_secret = || match request.object(ctx) {
         Object::Secret(SecretObject { secret: Some(secret), .. }) => {
@@ -203,13 +194,13 @@ pub(crate) fn rests_on_tags(ctx: &RequestContext<'_>, request: &dyn Target) -> b
     ctx.state().asks_of_secrets(&ctx.principal) || ctx.session_rests_on_tags() || of_secret()
 }
 
-/// Returns whether Secrets Manager may use a key for the caller.
+/// Checks that Secrets Manager may use a key on the caller's behalf.
 ///
-/// The service's own keys are for every principal of the account that may use secrets, and for no other. The cluster
-/// itself rotates a secret because a caller that may use its key has asked for that.
+/// Service-managed keys are available to every principal in the account that may use secrets, and to no other. The
+/// system principal is always allowed, because it rotates a secret at the request of a caller that may use the key.
 ///
 /// # Errors
-/// AccessDenied, which does not tell what the policy of the key lacks; InvalidRequest for another account's own key.
+/// AccessDenied, without details of the key policy; InvalidRequest for another account's service-managed key.
 pub(crate) fn may_use_key(
     ctx: &RequestContext<'_>,
     action: Action,
@@ -233,7 +224,7 @@ pub(crate) fn may_use_key(
     }
 }
 
-/// A key as Secrets Manager uses it for a caller.
+/// Returns a key as a resource that Secrets Manager uses on a caller's behalf.
 fn key_via_secrets<'v>(
     key: &'v EncryptionKey,
     context: &'v BTreeMap<String, String>,
@@ -242,8 +233,8 @@ fn key_via_secrets<'v>(
     Object::Key(KeyObject { is_via_secrets: true, ..KeyObject::found(key, ctx) }.with_context(context))
 }
 
-/// Returns whether this policy would keep the caller from giving the secret another one. The test is a request that
-/// blocks public policies, since some callers may make no other.
+/// Returns whether `policy` would prevent the caller from replacing it. The check assumes that `BlockPublicPolicy` is
+/// set, since some callers are allowed only such requests.
 pub(crate) fn locks_out(ctx: &RequestContext<'_>, target: &SecretTarget, policy: &Policy) -> bool {
     let policy = Arc::new(policy.clone().resolve(|arn| ctx.state().id_of_arn(arn)));
     let object = Object::Secret(SecretObject { policy: Some(&policy), ..SecretObject::of(target, ctx) });
@@ -251,22 +242,23 @@ pub(crate) fn locks_out(ctx: &RequestContext<'_>, target: &SecretTarget, policy:
     decide(ctx, Action::PutResourcePolicy, &object, None, &blocks).is_err()
 }
 
-/// Decides on one more action of a request that may be made.
+/// Authorizes an additional action for an already authorized request.
 ///
 /// # Errors
-/// AccessDenied, in the words of AWS.
+/// AccessDenied, with AWS's message.
 pub(crate) fn also_allowed(ctx: &RequestContext<'_>, action: Action, request: &dyn Target) -> Result<(), ApiError> {
     let object = request.object(ctx);
     let decided = decide(ctx, action, &object, request.resource(), &|keys| request.conditions(keys, ctx));
     decided.map(drop).map_err(|denied| denied.error)
 }
 
-/// Lets a request tag what it makes only if the caller may tag it afterwards too: other decisions rest on tags.
+/// Allows a request to tag the resource that it creates only if the caller could also tag it later, since other
+/// decisions depend on tags.
 ///
-/// Source: "Actions, resources, and condition keys" of the service authorization reference, dependent actions.
+/// Source: the dependent actions in "Actions, resources, and condition keys" of the service authorization reference.
 ///
 /// # Errors
-/// AccessDenied, in the words of AWS.
+/// AccessDenied, with AWS's message.
 pub(crate) fn may_tag<T: Target>(
     ctx: &RequestContext<'_>,
     action: Action,
@@ -276,22 +268,23 @@ pub(crate) fn may_tag<T: Target>(
     if tags.is_empty() { Ok(()) } else { also_allowed(ctx, action, request) }
 }
 
-/// Lets a secret take the place of another one, in the region of that, only where the caller may delete it for good.
+/// Allows a replica to overwrite an existing secret only if the caller may permanently delete that secret in its
+/// region.
 ///
 /// # Errors
-/// AccessDenied, in the words of AWS.
+/// AccessDenied, with AWS's message.
 pub(crate) fn may_overwrite(ctx: &RequestContext<'_>, secret: &Arc<Secret>) -> Result<(), ApiError> {
     let object = Object::Secret(SecretObject { arn: secret.arn.as_str().into(), secret: Some(secret), policy: None });
     let at_once = |keys: &mut Conditions<'_, '_>| keys.flag("secretsmanager:ForceDeleteWithoutRecovery", true);
-    // The caller knows its name, and not the rest of its ARN.
+    // The caller knows the secret's name, but not the rest of its ARN.
     let decided = decide(ctx, Action::DeleteSecret, &object, Some(secret.name.as_str()), &at_once);
     decided.map(drop).map_err(|denied| denied.error)
 }
 
-/// Refuses other tags for a secret that would cost the caller the permission to set them.
+/// Rejects a tag change that would revoke the caller's own permission to make it.
 ///
 /// # Errors
-/// AccessDenied, in the words of AWS.
+/// AccessDenied, with AWS's message.
 pub(crate) fn must_keep_access<T: Target>(
     ctx: &RequestContext<'_>,
     action: Action,
@@ -304,15 +297,15 @@ pub(crate) fn must_keep_access<T: Target>(
     decided.map(drop).map_err(|denied| denied.error)
 }
 
-/// The refusal for a resource that the caller may not know of.
+/// Returns the denial for a resource whose existence must not be revealed.
 pub(crate) fn not_authorized(ctx: &RequestContext<'_>, action: Action, given: &str) -> ApiError {
     refusal(ctx, action, Some(given), "")
 }
 
-/// Decides on an object that is not the one of the request, such as the key that an alias is to name.
+/// Authorizes an action on a secondary resource, such as the target key of an alias.
 ///
 /// # Errors
-/// AccessDenied, in the words of AWS.
+/// AccessDenied, with AWS's message.
 pub(crate) fn must_be_allowed(
     ctx: &RequestContext<'_>,
     action: Action,
@@ -322,13 +315,13 @@ pub(crate) fn must_be_allowed(
     decide(ctx, action, object, given, &|_| ()).map_err(|denied| denied.error)
 }
 
-/// A decision against a request, and what its caller is told.
+/// A denial, with the error to return to the caller.
 struct Denied {
     decision: Decision,
     error: ApiError,
 }
 
-/// Weighs all that has a say. Nothing here asks whether the object is there.
+/// Evaluates all applicable policies. Never checks whether the resource exists.
 #[expect(clippy::result_large_err, reason = "a denial goes one function up, where it is taken apart")]
 fn decide<'v>(
     ctx: &'v RequestContext<'_>,
@@ -353,14 +346,14 @@ fn decide<'v>(
         let reason = format!("because no identity-based policy allows the {} action", action.name());
         return Err(Denied { error: refusal(ctx, action, given, &reason), decision });
     };
-    // A principal that was deleted has no policies. The authentication refuses it before this point.
+    // A deleted principal has no policies. Authentication rejects it before this point.
     let policies = ctx.state().principal_policies(&ctx.principal).unwrap_or_default();
     let of_session = ctx.session.as_ref().and_then(|session| session.policies(ctx.state()));
     let resource = resource_layer(ctx, object);
     let (identity, session) = (named(&policies.identity), of_session.as_deref().map(named));
     let layers = Layers { session: session.as_deref(), ..layers(&identity, &policies, resource.as_ref()) };
     let mut context = Context::new();
-    // Gathering them takes longer than deciding, and most policies ask for none.
+    // Collecting condition keys costs more than the evaluation, and most policies use none.
     if layers.asks_context() {
         context = condition_keys::of(ctx, object);
         condition_keys::add(&mut context, conditions);
@@ -369,7 +362,7 @@ fn decide<'v>(
     let mut weighed = weigh(&layers);
     let granting = Layers { granted: true, ..layers };
     if weighed.is_certain && weighed.decision.effect == policy::Outcome::ImplicitDeny {
-        // Grants are looked for only where they can make a difference.
+        // Search grants only if they can change the outcome.
         match is_granted(ctx, action, object) {
             Granted::Yes => weighed = weigh(&granting),
             Granted::No => {}
@@ -384,7 +377,7 @@ fn decide<'v>(
     if !weighed.is_certain {
         return Err(Denied { error: too_much(), decision });
     }
-    // A caller that has a ciphertext can read there which key it belongs to.
+    // The key's ARN is no secret from a caller that holds the ciphertext, which names the key.
     let of_ciphertext = || match object {
         Object::Key(KeyObject { retired: None, key: Some(_), arn, .. }) => Some(arn.as_str()),
         _ => None,
@@ -393,11 +386,11 @@ fn decide<'v>(
     Err(Denied { error, decision })
 }
 
-/// Returns whether no policy is asked.
+/// Returns whether the request is allowed without evaluating any policy.
 fn is_unlimited(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> bool {
     match (&ctx.principal, object) {
-        // The policies of keys and topics and the trust policies of roles limit everybody. All other policies limit
-        // everybody except the root of the account.
+        // Key, topic and trust policies apply to every principal. All other policies apply to everyone except the
+        // account's root user.
         (Principal::Root(_), Object::Key(_) | Object::Role(_)) => false,
         (Principal::Root(_), _) if !ctx.is_at_home() => false,
         // Root can always read and replace a topic policy, so that no policy locks the account out.
@@ -413,8 +406,8 @@ fn named<'a>(policies: &'a [HeldPolicy<'a>]) -> Vec<Named<'a>> {
     policies.iter().map(HeldPolicy::named).collect()
 }
 
-/// All that has a say about a request, but for the policies of a session and for grants. `identity` has the policies of
-/// the caller.
+/// Builds the policy layers for a request, except for session policies and grants. `identity` holds the caller's
+/// policies.
 fn layers<'a>(
     identity: &'a [Named<'a>],
     policies: &'a PrincipalPolicies<'a>,
@@ -430,7 +423,7 @@ fn layers<'a>(
     }
 }
 
-/// The tags of the caller. Those of a session replace those of its role.
+/// Returns the caller's principal tags. Session tags override role tags.
 fn tags_of<'v>(ctx: &'v RequestContext<'_>) -> impl Iterator<Item = &'v Tag> {
     let tags = match &ctx.principal {
         Principal::User(user) => ctx.state().user(&user.id).map(|user| &user.tags),
@@ -442,7 +435,7 @@ fn tags_of<'v>(ctx: &'v RequestContext<'_>) -> impl Iterator<Item = &'v Tag> {
     tags.into_iter().flatten().filter(move |tag| !is_own(tag)).chain(own)
 }
 
-/// The number of the caller's record; numbers are given in the order in which records are made.
+/// Returns the UID of the caller's state record. UIDs are assigned in creation order.
 fn number_of(ctx: &RequestContext<'_>) -> Option<u64> {
     match &ctx.principal {
         Principal::User(user) => ctx.state().user(&user.id).map(|user| user.uid),
@@ -451,7 +444,7 @@ fn number_of(ctx: &RequestContext<'_>) -> Option<u64> {
     }
 }
 
-/// The caller as policies know it; `None` for the cluster itself, which no policy allows anything.
+/// Returns the caller as a policy subject, or `None` for the system principal, which no policy can allow.
 fn subject<'a>(principal: &'a Principal, arn: &'a str) -> Option<Subject<'a>> {
     let kind = match principal {
         Principal::Root(_) => SubjectKind::Root,
@@ -462,11 +455,11 @@ fn subject<'a>(principal: &'a Principal, arn: &'a str) -> Option<Subject<'a>> {
     Some(Subject { account: principal.account(), arn, kind })
 }
 
-/// The say of an object about its users, held while a decision needs it.
+/// An owned resource policy layer, kept alive for the duration of a decision.
 struct HeldLayer {
     owner: AccountId,
     rule: Rule,
-    /// The name of the policy in decisions.
+    /// The policy's name in decisions.
     name: &'static str,
     policy: Option<Arc<Policy>>,
 }
@@ -478,7 +471,7 @@ impl HeldLayer {
     }
 }
 
-/// The policy that has a say beside those of the caller.
+/// Returns the resource policy layer of an object, if it has one.
 fn resource_layer(ctx: &RequestContext<'_>, object: &Object<'_>) -> Option<HeldLayer> {
     match object {
         Object::Secret(SecretObject { secret: Some(secret), policy, .. }) => {
@@ -486,8 +479,8 @@ fn resource_layer(ctx: &RequestContext<'_>, object: &Object<'_>) -> Option<HeldL
             let owner = secret.namespace.account;
             Some(HeldLayer { owner, rule: Rule::Ordinary, name: RESOURCE_POLICY, policy })
         }
-        // A key of the service has no policy of its own: it is used through the service alone, and every caller that
-        // may look at keys may look at it.
+        // A service-managed key has no key policy. It is used only through the service, and any caller that may
+        // describe keys may describe it.
         Object::Key(KeyObject { key: Some(key), .. }) if key.manager == KeyManager::Customer => {
             let policy = key.policy.as_ref().map(Document::parsed);
             Some(HeldLayer { owner: key.account, rule: Rule::KeyPolicy, name: KEY_POLICY, policy })
@@ -504,16 +497,16 @@ fn resource_layer(ctx: &RequestContext<'_>, object: &Object<'_>) -> Option<HeldL
     }
 }
 
-/// The say of a key's grants about an action.
+/// Whether a key's grants allow an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Granted {
     Yes,
     No,
-    /// There are too many to find one within the steps of a decision.
+    /// The search exhausted the decision's step budget.
     Unknown,
 }
 
-/// Looks for a grant of the key that allows the action.
+/// Searches the key's grants for one that allows the action.
 fn is_granted(ctx: &RequestContext<'_>, action: Action, object: &Object<'_>) -> Granted {
     is_granted_to(ctx, action, object, || Grantee::of(ctx))
 }
@@ -529,7 +522,7 @@ fn is_granted_to(
     let wanted = GrantUse { operation, context: *context, granting: *granting };
     let caller = grantee();
     if let Some(grant) = retired {
-        // The retiring principal of a grant may end that one, and no other.
+        // A grant's retiring principal may retire that grant only.
         let may_retire = grant.terms.retiring.as_deref().is_some_and(|arn| caller.is(arn, grant));
         let is_own = || caller.is(&grant.terms.grantee, grant) && wanted.is_permitted_by(&grant.terms);
         return if may_retire || is_own() { Granted::Yes } else { Granted::No };
@@ -546,11 +539,12 @@ fn is_granted_to(
     }
 }
 
-/// The caller, as a grant may name it.
+/// The caller, as matched against grants.
 struct Grantee {
-    /// The ARNs.
+    /// The ARNs that identify the caller.
     names: Vec<String>,
-    /// The number of its record, which is as old as its name. A grant that is older was made for a namesake.
+    /// The UID of the caller's state record. A grant with a lower UID was created for an earlier principal of the same
+    /// name.
     number: Option<u64>,
 }
 
@@ -576,14 +570,14 @@ impl Grantee {
 fn refusal(ctx: &RequestContext<'_>, action: Action, given: Option<&str>, reason: &str) -> ApiError {
     let (principal, action) = (&ctx.principal, action.name());
     let on = given.map(|given| format!(" on resource: {given}")).unwrap_or_default();
-    // Only the owner of a role may know why it refuses a caller, and whether it exists.
+    // Only a role's owner may learn whether it exists and why it rejects a caller.
     let reason = if action.starts_with("sts:") { "" } else { reason };
     let message =
         format!("User: {principal} is not authorized to perform: {action}{on} {reason}").trim_end().to_owned();
     ApiError::new(ErrorCode::AccessDenied, message)
 }
 
-/// The operation that a grant must permit, for the grant to allow the action.
+/// Returns the grant operation that allows `action`.
 const fn granted_by(action: Action) -> Option<GrantOperation> {
     Some(match action {
         Action::Encrypt => GrantOperation::Encrypt,

@@ -1,4 +1,4 @@
-//! The object of a request, on one state: the resource that policies name, and the policy of its own.
+//! The resource of a request, resolved against one snapshot of the state: its ARN and its own policy.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,37 +13,27 @@ use super::sessions::RoleObject;
 use crate::pipeline::RequestContext;
 use crate::pipeline::resource_id::{KeyName, KeyTarget, SecretTarget, alias_arn, key_arn};
 
-/// The object of an action, as policies see it.
+/// The resource that an action applies to.
 #[derive(Debug)]
 pub(crate) enum Object<'v> {
-    /// No resource in particular: only statements on `*` speak of it.
+    /// No specific resource. Only statements on `*` match.
     Any,
-    /// A secret. It may not exist.
+    /// A secret, which may not exist.
     Secret(SecretObject<'v>),
-    /// A key of KMS, or what would be one.
+    /// A KMS key, which may not exist.
     Key(KeyObject<'v>),
-    /// A role that is to be assumed, or what would be one.
+    /// A role to assume, which may not exist.
     Role(RoleObject<'v>),
     /// An existing topic.
-    Topic {
-        /// The ARN.
-        arn: &'v str,
-        /// The topic.
-        topic: &'v Topic,
-    },
-    /// An alias of a key, an identity, or what else has an ARN and no policy of its own.
-    Named {
-        /// The ARN.
-        arn: Cow<'v, str>,
-        /// The tags.
-        tags: &'v [Tag],
-    },
-    /// The request names something that cannot exist. Any authenticated caller may be told so.
+    Topic { arn: &'v str, topic: &'v Topic },
+    /// A key alias, an IAM identity, or any other resource with an ARN but no resource policy.
+    Named { arn: Cow<'v, str>, tags: &'v [Tag] },
+    /// The request names something that cannot exist. Any authenticated caller may learn that.
     Nothing,
 }
 
 impl Object<'_> {
-    /// The ARN of the object in policies; `None` for an action without an object of its own.
+    /// Returns the ARN that policies match against, or `None` if the action has no specific resource.
     pub(super) fn arn(&self) -> Option<&str> {
         match self {
             Self::Any | Self::Nothing => None,
@@ -55,8 +45,8 @@ impl Object<'_> {
         }
     }
 
-    /// The object as the audit trail shows it. Another account is named as its owner only where it has let the caller
-    /// in, since it gets a copy of the record then.
+    /// Returns the resource for the audit trail. Another account is recorded as the owner only if it granted access,
+    /// because the owner receives a copy of the audit record.
     pub(super) fn recorded(&self, ctx: &RequestContext<'_>, is_allowed: bool) -> Option<Resource> {
         let Self::Secret(SecretObject { secret: Some(secret), .. }) = self else {
             let mut resource = Resource::of_arn(self.arn()?.to_owned());
@@ -73,21 +63,19 @@ impl Object<'_> {
     }
 }
 
-/// A secret as the object of an action.
 #[derive(Debug)]
 pub(crate) struct SecretObject<'v> {
-    /// The ARN. For a name that no secret has, this is the ARN that ends with the name, without a suffix. A policy on
-    /// `name-??????` does not match it, so a caller with only that policy does not learn that the secret does not
-    /// exist.
+    /// For a nonexistent secret, the ARN ends with the name and has no suffix. A policy on `name-??????` does not match
+    /// it, so a caller with only that policy cannot learn that the secret does not exist.
     pub(crate) arn: Cow<'v, str>,
-    /// The secret; absent if there is none.
+    /// `None` if the secret does not exist.
     pub(crate) secret: Option<&'v Arc<Secret>>,
-    /// A policy that counts in the place of the one that it has.
+    /// Overrides the secret's stored policy.
     pub(crate) policy: Option<&'v Arc<Policy>>,
 }
 
 impl<'v> SecretObject<'v> {
-    /// The secret that a request names.
+    /// Resolves the secret that a request names.
     pub(crate) fn of(target: &'v SecretTarget, ctx: &'v RequestContext<'_>) -> Self {
         match ctx.state().find(&ctx.namespace, &target.id) {
             Some(secret) => Self { arn: Cow::Borrowed(secret.arn.as_str()), secret: Some(secret), policy: None },
@@ -99,32 +87,30 @@ impl<'v> SecretObject<'v> {
     }
 }
 
-/// The ARN of a secret of that name, without a suffix.
+/// Returns the ARN for a secret name, without the random suffix.
 pub(crate) fn secret_arn(namespace: &Namespace, name: &str) -> String {
     format!("arn:aws:secretsmanager:{}:{}:secret:{name}", namespace.region, namespace.account)
 }
 
-/// A key as the object of an action.
 #[derive(Debug)]
 pub(crate) struct KeyObject<'v> {
-    /// The ARN.
     pub(crate) arn: String,
-    /// The key; absent if there is none.
+    /// `None` if the key does not exist.
     pub(crate) key: Option<&'v EncryptionKey>,
-    /// The alias that the request names it by.
+    /// The alias by which the request refers to the key.
     pub(crate) alias: Option<&'v AliasName>,
-    /// The encryption context that is used.
+    /// The encryption context.
     pub(crate) context: Option<&'v BTreeMap<String, String>>,
-    /// The terms of the grant that is to be made.
+    /// The grant being created.
     pub(crate) granting: Option<&'v GrantTerms>,
-    /// The grant that is to be retired.
+    /// The grant being retired.
     pub(crate) retired: Option<&'v Arc<Grant>>,
-    /// True if Secrets Manager uses the key for the caller.
+    /// True if Secrets Manager uses the key on the caller's behalf.
     pub(crate) is_via_secrets: bool,
 }
 
 impl<'v> KeyObject<'v> {
-    /// The key that a request names.
+    /// Resolves the key that a request names.
     pub(crate) fn of(target: &'v KeyTarget, ctx: &'v RequestContext<'_>) -> Self {
         let alias = match &target.name {
             KeyName::Alias(name) => Some(name),
@@ -137,14 +123,15 @@ impl<'v> KeyObject<'v> {
         Self { alias, ..object }
     }
 
-    /// A key that was found otherwise.
+    /// Wraps a key that has already been looked up.
     pub(crate) fn found(key: &'v EncryptionKey, ctx: &RequestContext<'_>) -> Self {
         let region = key.region.as_ref().unwrap_or(&ctx.namespace.region);
         let namespace = Namespace { account: key.account, region: region.clone() };
         Self::new(key_arn(&namespace, key.id), Some(key))
     }
 
-    /// The ARN of the key that a request names, or, while there is none, that of what it names.
+    /// Returns the ARN of the key that a request names. If there is no such key, returns the ARN of the given key ID or
+    /// alias.
     pub(crate) fn arn_of(target: &KeyTarget, ctx: &RequestContext<'_>) -> String {
         let namespace = target.namespace(&ctx.namespace.region);
         match (crate::pipeline::resource_id::find(target, ctx), &target.name) {
@@ -158,7 +145,6 @@ impl<'v> KeyObject<'v> {
         Self { arn, key, alias: None, context: None, granting: None, retired: None, is_via_secrets: false }
     }
 
-    /// Adds the encryption context of the request.
     pub(crate) fn with_context(self, context: &'v BTreeMap<String, String>) -> Self {
         Self { context: Some(context), ..self }
     }

@@ -19,7 +19,7 @@ const NOT_IN_SESSION: &str = "A session of GetSessionToken may call AssumeRole a
 pub(crate) struct RoleObject<'v> {
     /// The ARN as the caller wrote it.
     pub(crate) arn: Cow<'v, str>,
-    /// The role; absent if there is none.
+    /// `None` if the role does not exist.
     pub(crate) role: Option<&'v Arc<Role>>,
 }
 
@@ -28,14 +28,14 @@ impl<'v> RoleObject<'v> {
         Self { arn: Cow::Borrowed(arn), role: ctx.state().role_of_arn(arn) }
     }
 
-    /// The account whose policies can open it to others.
+    /// Returns the account that owns the role.
     pub(super) fn owner(&self, caller: AccountId) -> AccountId {
         let named = || self.arn.split(':').nth(4)?.parse().ok();
         self.role.map(|role| role.account).or_else(named).unwrap_or(caller)
     }
 }
 
-/// Refuses operations that AWS never allows with the credentials of GetSessionToken, whatever the policies say.
+/// Rejects operations that AWS never allows with GetSessionToken credentials, regardless of policies.
 ///
 /// # Errors
 /// AccessDenied.
@@ -44,9 +44,9 @@ pub(super) fn must_fit_session(ctx: &RequestContext<'_>, action: Action) -> Resu
         return Ok(());
     };
     let text = match action.name().split_once(':') {
-        // As on AWS, a person who has signed in to the console may call IAM.
+        // As on AWS, a user who is signed in to the console may call IAM.
         Some(("iam", _)) if session.mfa.is_none() && session.console.is_none() => NEEDS_MFA,
-        // Otherwise a link would be the way around that rule.
+        // Otherwise a sign-in link would bypass that rule.
         Some(("signin", _)) if session.mfa.is_none() && session.console.is_none() => NO_CONSOLE,
         Some(("sts", "AssumeRole" | "GetCallerIdentity" | "TagSession" | "SetSourceIdentity")) => return Ok(()),
         Some(("sts", _)) => NOT_IN_SESSION,
@@ -55,7 +55,7 @@ pub(super) fn must_fit_session(ctx: &RequestContext<'_>, action: Action) -> Resu
     Err(ApiError::new(ErrorCode::AccessDenied, text))
 }
 
-/// The condition keys that only who calls in a session has.
+/// Sets the condition keys that exist only for session credentials.
 pub(super) fn of_session<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v RequestContext<'_>) {
     let Some(session) = &ctx.session else { return };
     conditions.set_some("aws:TokenIssueTime", super::condition_keys::date(session.begun));
@@ -70,7 +70,7 @@ pub(super) fn of_session<'v>(conditions: &mut Conditions<'_, 'v>, ctx: &'v Reque
     }
 }
 
-/// A request to enter the console. It needs no Allow, but an explicit Deny refuses it.
+/// A request to use the console. It needs no Allow, but an explicit Deny rejects it.
 pub(crate) struct ConsoleAccess;
 
 impl Target for ConsoleAccess {
@@ -83,10 +83,10 @@ impl Target for ConsoleAccess {
     }
 }
 
-/// Rejects the requests of a console session while a policy denies its principal `signin:ConsoleLogin`.
+/// Rejects requests from a console session while a policy denies `signin:ConsoleLogin` to its principal.
 ///
 /// # Errors
-/// UnrecognizedClient, which sends the browser to the sign-in page.
+/// UnrecognizedClient, which redirects the browser to the sign-in page.
 pub(crate) fn must_be_admitted(ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if ctx.session.as_ref().is_none_or(|session| session.console.is_none()) {
         return Ok(());

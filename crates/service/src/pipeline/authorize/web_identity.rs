@@ -14,10 +14,10 @@ use crate::pipeline::RequestContext;
 use crate::pipeline::caller::Caller;
 use crate::sts::web_identity::{Claim, WebIdentity};
 
-/// Evaluates a role's trust policy for a verified token, and leaves the decision in `trace`.
+/// Evaluates a role's trust policy for a verified token, and stores the decision in `trace`.
 ///
 /// # Errors
-/// The first required action that the policy does not allow.
+/// Returns the first required action that the policy does not allow.
 pub(crate) fn may_assume_with_web_identity(
     caller: &Caller,
     now: Timestamp,
@@ -62,8 +62,8 @@ pub(crate) fn may_assume_with_web_identity(
 }
 
 impl RoleObject<'_> {
-    /// Explains the trust policy's decision on a token of the provider. `given` supplies the claims, and replaces keys
-    /// that are filled in by default.
+    /// Explains the trust policy's decision for a token from `provider`. `given` supplies the claims and overrides the
+    /// default condition keys.
     pub(crate) fn explain_web_identity(
         &self,
         ctx: &RequestContext<'_>,
@@ -98,12 +98,13 @@ fn of_provider_and_role<'v>(
     keys.tags("aws:ResourceTag/", role.map_or(&[], |role| role.tags.as_slice()));
 }
 
-/// Sets the keys `ISSUER:claim` that the trust policy tests, so the cost depends on the policy and not on the token.
+/// Sets only the `ISSUER:claim` keys that the trust policy tests, so the cost depends on the policy and not on the
+/// token.
 fn add_claims<'v>(context: &mut Context<'v>, trust: &'v Policy, identity: &WebIdentity<'v>, state: &State) {
     let WebIdentity { provider, audience, claims, .. } = *identity;
     let issuer = provider.facts.issuer();
-    // Issuers and claim names may both contain colons: the claim `8443:sub` of `idp.example` spells the subject key of
-    // `idp.example:8443`.
+    // Issuers and claim names may both contain colons: the claim `8443:sub` of `idp.example` has the same key as the
+    // subject of `idp.example:8443`.
     let others = state.oidc_providers(provider.account).map(|other| other.facts.issuer());
     let longer: Vec<&str> = others.filter(|other| claim_name(other, issuer).is_some()).collect();
     for key in trust.context_keys() {
@@ -127,7 +128,7 @@ fn add_claims<'v>(context: &mut Context<'v>, trust: &'v Policy, identity: &WebId
     }
 }
 
-/// The part of a condition key after `ISSUER:`.
+/// Returns the part of a condition key after `ISSUER:`.
 fn claim_name<'k>(key: &'k str, issuer: &str) -> Option<&'k str> {
     let (start, rest) = key.split_at_checked(issuer.len())?;
     rest.strip_prefix(':').filter(|_| start.eq_ignore_ascii_case(issuer))

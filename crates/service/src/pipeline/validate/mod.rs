@@ -1,4 +1,4 @@
-//! The constraints of shapes: all that fail are collected and told together, as AWS does.
+//! Input constraint validation. As on AWS, all violations are collected and reported together.
 
 pub(crate) mod tags;
 
@@ -7,29 +7,29 @@ use std::ops::RangeInclusive;
 
 use types::{ApiError, ErrorCode};
 
-/// Characters of a value that an error echoes.
+/// The maximum number of characters of a value that an error quotes.
 const ECHOED_CHARS: usize = 64;
-/// Failures that an error spells out; the count tells of the others.
+/// The maximum number of violations that an error lists. The rest are only counted.
 const LISTED_FAILURES: usize = 10;
 
-/// The pattern of a text.
+/// A pattern constraint on a string.
 pub(crate) struct Pattern {
-    /// As AWS prints it.
+    /// The regular expression, as AWS prints it.
     pub(crate) shown: &'static str,
     pub(crate) matches: fn(&str) -> bool,
 }
 
-/// Collects failed constraints while the members of an input are taken.
+/// Collects constraint violations while the fields of an input are extracted.
 ///
-/// Each method gives the member back, or a placeholder where it failed: use what they gave only after
-/// [`Self::finish`] has passed. Paths are AWS's: `secretId`, `filters.1.member.key`.
+/// Each method returns the field, or a placeholder if it is invalid, so use the results only after [`Self::finish`]
+/// succeeds. Field paths follow AWS: `secretId`, `filters.1.member.key`.
 #[derive(Default)]
 pub(crate) struct Constraints {
     failed: usize,
     listed: String,
 }
 
-/// A member as an error shows it.
+/// How a field's value appears in an error.
 enum Shown<'a> {
     Null,
     Sensitive,
@@ -37,10 +37,7 @@ enum Shown<'a> {
 }
 
 impl Constraints {
-    /// Ends the collection.
-    ///
-    /// # Errors
-    /// ValidationException, if anything failed.
+    /// Returns a ValidationException if any constraint was violated.
     pub(crate) fn finish(self) -> Result<(), ApiError> {
         match self.failed {
             0 => Ok(()),
@@ -52,7 +49,7 @@ impl Constraints {
         }
     }
 
-    /// A text that must be there.
+    /// Checks that a string is present and has an allowed length in characters.
     pub(crate) fn required(&mut self, path: &str, text: Option<String>, chars: RangeInclusive<usize>) -> String {
         if text.is_none() {
             self.null(path);
@@ -60,7 +57,7 @@ impl Constraints {
         self.text(path, text, chars).unwrap_or_default()
     }
 
-    /// A text of so many characters.
+    /// Checks the length of an optional string, in characters.
     pub(crate) fn text(&mut self, path: &str, text: Option<String>, chars: RangeInclusive<usize>) -> Option<String> {
         if let Some(text) = &text {
             self.length(&Shown::Value(text), path, text.chars().count(), &chars);
@@ -68,7 +65,7 @@ impl Constraints {
         text
     }
 
-    /// A text of so many characters that is parsed by a type whose only rule is that length.
+    /// Checks a string's length, then parses it into a type that has no constraint other than that length.
     pub(crate) fn parsed<T, E>(
         &mut self,
         path: &str,
@@ -85,14 +82,14 @@ impl Constraints {
         parsed
     }
 
-    /// A sensitive member of so many bytes or characters.
+    /// Checks the length of a sensitive field, in bytes or characters. Errors omit the value.
     pub(crate) fn sensitive(&mut self, path: &str, length: Option<usize>, allowed: RangeInclusive<usize>) {
         if let Some(length) = length {
             self.length(&Shown::Sensitive, path, length, &allowed);
         }
     }
 
-    /// A sensitive text of a pattern.
+    /// Checks a sensitive string against a pattern. Errors omit the value.
     pub(crate) fn sensitive_pattern(&mut self, path: &str, text: &str, pattern: &Pattern) {
         if !(pattern.matches)(text) {
             let shown = pattern.shown;
@@ -100,7 +97,6 @@ impl Constraints {
         }
     }
 
-    /// A text of a pattern.
     pub(crate) fn pattern(&mut self, path: &str, text: &str, pattern: &Pattern) {
         if !(pattern.matches)(text) {
             let must = format_args!("Member must satisfy regular expression pattern: {}", pattern.shown);
@@ -108,7 +104,7 @@ impl Constraints {
         }
     }
 
-    /// A number in a range.
+    /// Checks that a number is in range.
     pub(crate) fn number(&mut self, path: &str, number: Option<i64>, allowed: RangeInclusive<i64>) -> Option<i64> {
         if let Some(number) = &number {
             let shown = Shown::Value(number);
@@ -124,7 +120,7 @@ impl Constraints {
         number
     }
 
-    /// One of the words of `set`.
+    /// Checks that a string is one of the enum values in `set`.
     pub(crate) fn one_of<T: Copy>(&mut self, path: &str, word: Option<&str>, set: &[(&str, T)]) -> Option<T> {
         let word = word?;
         let found = set.iter().find(|(known, _)| *known == word).map(|(_, meaning)| *meaning);
@@ -136,7 +132,7 @@ impl Constraints {
         found
     }
 
-    /// The number of a list's members.
+    /// Checks the length of a list.
     pub(crate) fn members(&mut self, path: &str, count: Option<usize>, allowed: RangeInclusive<usize>) {
         if let Some(count) = count {
             let shown = if count == 0 { "[]" } else { "[...]" };
@@ -144,8 +140,8 @@ impl Constraints {
         }
     }
 
-    /// Texts in a list, each of so many characters and, where there is one, of a pattern. AWS tells of the list as a
-    /// whole, with all that its members must satisfy.
+    /// Checks the length, and optionally the pattern, of each string in a list. As on AWS, a violation is reported once
+    /// for the whole list, with all of the element constraints.
     pub(crate) fn each(
         &mut self,
         path: &str,
@@ -174,17 +170,17 @@ impl Constraints {
         self.fail(&Shown::Value(&shown), path, must);
     }
 
-    /// A member that must be there and is not.
+    /// Reports a missing required field.
     pub(crate) fn null(&mut self, path: &str) {
         self.fail(&Shown::Null, path, "Member must not be null");
     }
 
-    /// A member that breaks a rule of its own.
+    /// Reports a violation of a field-specific rule.
     pub(crate) fn broken(&mut self, path: &str, value: &str, must: &str) {
         self.fail(&Shown::Value(&value), path, must);
     }
 
-    /// A member that breaks a rule of its own and is not repeated.
+    /// Reports a violation of a field-specific rule without quoting the value.
     pub(crate) fn hidden(&mut self, path: &str, must: &str) {
         self.fail(&Shown::Sensitive, path, must);
     }

@@ -1,4 +1,4 @@
-//! Tags: what the API says beside their lengths.
+//! Validation of secret tags, including the API's rules beyond length limits.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -11,7 +11,7 @@ use super::Constraints;
 
 const RESERVED_PREFIX: &str = "aws:";
 
-/// Takes the keys of tags that go, each once.
+/// Extracts the keys of the tags to remove, without duplicates.
 pub(crate) fn take_keys(constraints: &mut Constraints, input: Option<Vec<String>>) -> Vec<Arc<str>> {
     let Some(keys) = input else {
         constraints.null("tagKeys");
@@ -23,7 +23,7 @@ pub(crate) fn take_keys(constraints: &mut Constraints, input: Option<Vec<String>
     keys.into_iter().map(Arc::from).filter(|key: &Arc<str>| seen.insert(key.clone())).collect()
 }
 
-/// Takes the tags of an input, with the constraints of their shapes.
+/// Extracts tags and checks their field constraints.
 pub(crate) fn take(constraints: &mut Constraints, input: Option<Vec<TagInput>>) -> Vec<Tag> {
     let mut tags = Vec::new();
     for (position, tag) in input.unwrap_or_default().into_iter().enumerate() {
@@ -35,11 +35,10 @@ pub(crate) fn take(constraints: &mut Constraints, input: Option<Vec<TagInput>>) 
     tags
 }
 
-/// Checks the rules of a whole set of tags.
+/// Checks the rules that apply to the tags as a set.
 ///
 /// # Errors
-/// InvalidParameter for a reserved or duplicate key or a character that no tag has; InvalidRequest for more tags than a
-/// secret can have.
+/// InvalidParameter for a reserved key, a duplicate key or a disallowed character. InvalidRequest for too many tags.
 pub(crate) fn check(tags: &[Tag]) -> Result<(), ApiError> {
     let mut keys = HashSet::new();
     for tag in tags {

@@ -30,27 +30,24 @@ const EXPRESSION: Pattern = Pattern {
     matches: |text| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"()#?*-/, ".contains(&b)),
 };
 
-/// RotateSecret, parsed.
 #[derive(Debug)]
 pub(crate) struct RotateSecretRequest {
     pub(crate) secret: SecretTarget,
     /// The ClientRequestToken.
     pub(crate) token: VersionId,
-    /// The ARN of the function; never empty.
+    /// The rotation function's ARN. Never empty.
     pub(crate) function: Option<Arc<str>>,
-    /// Rules that make a schedule, or what is wrong with them, which is said only of a secret that exists.
+    /// An error in the rules is deferred, and reported only if the secret exists.
     pub(crate) rules: Result<Option<RotationRules>, ApiError>,
-    /// True if a rotation begins now.
+    /// Whether to start a rotation now.
     pub(crate) immediately: bool,
 }
 
-/// CancelRotateSecret, parsed.
 #[derive(Debug)]
 pub(crate) struct CancelRotateSecretRequest {
     pub(crate) secret: SecretTarget,
 }
 
-/// Parses RotateSecret.
 pub(crate) fn rotate_secret(input: RotateSecretInput, namespace: &Namespace) -> Result<RotateSecretRequest, ApiError> {
     let mut constraints = Constraints::default();
     let secret_id = take_secret_id(&mut constraints, input.secret_id);
@@ -80,7 +77,6 @@ pub(crate) fn rotate_secret(input: RotateSecretInput, namespace: &Namespace) -> 
     })
 }
 
-/// Parses CancelRotateSecret.
 pub(crate) fn cancel_rotate_secret(
     input: CancelRotateSecretInput,
     namespace: &Namespace,
@@ -91,7 +87,7 @@ pub(crate) fn cancel_rotate_secret(
     Ok(CancelRotateSecretRequest { secret: target(secret_id, namespace)? })
 }
 
-/// Returns whether a text has the form of a function's ARN.
+/// Returns whether a string has the form of a Lambda function ARN.
 pub(crate) fn is_function_arn(text: &str) -> bool {
     let mut parts = text.splitn(7, ':');
     matches!(
@@ -101,7 +97,7 @@ pub(crate) fn is_function_arn(text: &str) -> bool {
     )
 }
 
-/// The schedule of rules. Those that are stored have one.
+/// Builds the schedule for rotation rules. This always succeeds for stored rules.
 pub(crate) fn schedule(rules: &RotationRules) -> Result<Schedule, Invalid> {
     let duration = rules.duration.as_deref();
     match &rules.schedule {
@@ -146,14 +142,14 @@ fn read(rules: RotationRulesInput) -> Result<Option<RotationRules>, ApiError> {
         (Some(_), Some(_)) => return Err(invalid(TWO_SCHEDULES.to_owned())),
         (None, None) if duration.is_some() => return Err(invalid(NO_SCHEDULE.to_owned())),
         (None, None) => return Ok(None),
-        // The number is in range, or its constraint would have failed.
+        // The constraints guarantee that the number is in range.
         (Some(days), None) => RotationSchedule::AfterDays(u32::try_from(days).unwrap_or_default()),
         (None, Some(expression)) => RotationSchedule::Expression(expression.into()),
     };
     let rules = RotationRules { schedule: given, duration: duration.map(Into::into) };
     schedule(&rules).map_err(|error| match error {
         Invalid::Duration | Invalid::LongerThanRate | Invalid::PastMidnight => invalid(error.to_string()),
-        // The words of AWS, and then what is wrong.
+        // AWS's wording, followed by the details.
         _ => invalid(format!("Invalid schedule expression. {error}")),
     })?;
     Ok(Some(rules))

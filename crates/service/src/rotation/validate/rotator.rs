@@ -1,4 +1,4 @@
-//! Rotators: the configuration that an administrator has described.
+//! Parsing of the rotator configuration that an administrator supplies.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::rotation::messages::{BuiltInInput, RotatorInput};
 const NO_KIND: &str = "A rotator needs one of built_in, lambda_url and grpc_url.";
 const NO_TLS_MODE: &str = "Only a built-in rotator has a TLS mode: others have TLS by their URL.";
 
-/// Reads the configuration of a rotator. It may still be one that cannot be used.
+/// Parses a rotator's configuration. It does not check that the configuration is usable.
 pub(crate) fn rotator(input: RotatorInput) -> Result<Config, ApiError> {
     let invalid = |message| Err(ApiError::new(ErrorCode::InvalidParameter, message));
     let tls_mode = input.tls_mode.as_deref().map(tls_mode).transpose()?;
@@ -48,7 +48,7 @@ fn built_in(input: BuiltInInput, tls_mode: Option<TlsMode>) -> Result<Kind, ApiE
     Ok(Kind::BuiltIn { database, reach, tls_mode })
 }
 
-/// Functions of Lambda under its runtime interface emulator take one call at a time.
+/// Returns the default concurrency. The Lambda runtime interface emulator handles only one invocation at a time.
 const fn default_at_once(kind: &Kind) -> u32 {
     match kind {
         Kind::Lambda { .. } => 1,

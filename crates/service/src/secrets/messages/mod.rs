@@ -18,169 +18,132 @@ use types::{ApiError, Plaintext, Region, SecretArn, SecretName, StagingLabel, Ta
 use crate::pipeline::vault::SecretValue;
 use crate::rotation::messages::RotationDescription;
 
-/// CreateSecret's answer.
 #[derive(Clone, Debug)]
 pub struct CreateSecretOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
-    /// Only if a value was given.
+    /// Set only if the request included a value.
     pub version_id: Option<VersionId>,
-    /// Omitted on the wire when it is not replicated.
+    /// Omitted on the wire if the secret is not replicated.
     pub replication_status: Vec<ReplicationStatusDescription>,
 }
 
-/// GetSecretValue's answer.
 #[derive(Debug)]
 pub struct GetSecretValueOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
-    /// The version.
     pub version_id: VersionId,
-    /// The value.
     pub value: SecretValue,
-    /// The version's labels; omitted on the wire when there are none.
+    /// Omitted on the wire if empty.
     pub version_stages: Vec<StagingLabel>,
-    /// Time when the version was created.
+    /// Creation time of the version.
     pub created_date: Timestamp,
 }
 
-/// BatchGetSecretValue's answer.
 #[derive(Debug)]
 pub struct BatchGetSecretValueOutput {
-    /// Current values, in the order of the list or of creation.
+    /// The current values, in request order, or in creation order if selected by filter.
     pub secret_values: Vec<GetSecretValueOutput>,
-    /// Secrets that could not be read, each with its error.
+    /// One entry per secret that could not be read.
     pub errors: Vec<BatchErrorOutput>,
-    /// Marker of the next page; absent on the last one.
     pub next_token: Option<String>,
 }
 
-/// Error for one secret of a batch.
 #[derive(Debug)]
 pub struct BatchErrorOutput {
-    /// The secret as it was named; by its ARN where a filter found it.
+    /// The secret ID from the request, or the ARN if a filter selected the secret.
     pub secret_id: String,
-    /// Error that GetSecretValue would have answered.
+    /// The error that GetSecretValue would have returned.
     pub error: ApiError,
 }
 
-/// PutSecretValue's answer.
 #[derive(Clone, Debug)]
 pub struct PutSecretValueOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
-    /// The version that has the value.
     pub version_id: VersionId,
-    /// The labels that are on it now.
+    /// The staging labels now attached to the version.
     pub version_stages: Vec<StagingLabel>,
 }
 
-/// A secret's metadata: DescribeSecret's answer and ListSecrets' entry.
+/// A secret's metadata, as returned by DescribeSecret and ListSecrets.
 #[derive(Clone, Debug)]
 pub struct SecretDescription {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
-    /// The description; `None` instead of an empty one.
+    /// `None` if empty.
     pub description: Option<String>,
-    /// Only for another key than the default one.
+    /// `None` for the default key.
     pub kms_key_id: Option<String>,
     /// `None` if never tagged, empty after all tags were removed.
     pub tags: Option<Vec<Tag>>,
-    /// Time of its creation.
     pub created_date: Timestamp,
-    /// Time of its last change of any kind.
+    /// Time of the last change of any kind.
     pub last_changed_date: Timestamp,
     /// The UTC day of the last GetSecretValue.
     pub last_accessed_date: Option<Timestamp>,
-    /// Time when its deletion was requested, while it is scheduled.
+    /// When deletion was requested. Set only while deletion is scheduled.
     pub deleted_date: Option<Timestamp>,
-    /// Of a secret that is replicated, and of a replica.
+    /// Set for replicated secrets and their replicas.
     pub primary_region: Option<Region>,
-    /// Replication by region. Listings leave it out.
+    /// Status per replica region. Omitted from listings.
     pub replication_status: Vec<ReplicationStatusDescription>,
-    /// Once rotation was ever configured.
+    /// Set if rotation has ever been configured.
     pub rotation: Option<RotationDescription>,
-    /// Labelled versions only, in the order of creation; omitted on the wire when empty.
+    /// Versions that have staging labels, in creation order. Omitted on the wire if empty.
     pub version_ids_to_stages: Vec<(VersionId, Vec<StagingLabel>)>,
 }
 
-/// ListSecrets' answer.
 #[derive(Clone, Debug)]
 pub struct ListSecretsOutput {
-    /// One page.
     pub secrets: Vec<SecretDescription>,
-    /// Marker of the next page; absent on the last one.
     pub next_token: Option<String>,
 }
 
-/// DeleteSecret's answer.
 #[derive(Clone, Debug)]
 pub struct DeleteSecretOutput {
-    /// The secret's ARN.
     pub arn: String,
-    /// Name of the secret.
     pub name: String,
-    /// The end of the window; now for a forced delete.
+    /// The end of the recovery window, or the current time for a forced deletion.
     pub deletion_date: Timestamp,
 }
 
-/// UpdateSecret's answer.
 #[derive(Clone, Debug)]
 pub struct UpdateSecretOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
-    /// The version that has the value; only if one was given.
+    /// The new version. Set only if the request included a value.
     pub version_id: Option<VersionId>,
 }
 
-/// The answer of an operation that returns only the secret's ARN and name.
+/// The response of operations that return only the secret's ARN and name.
 #[derive(Clone, Debug)]
 pub struct SecretOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
 }
 
-/// ListSecretVersionIds' answer.
 #[derive(Clone, Debug)]
 pub struct ListSecretVersionIdsOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
-    /// One page, in the order of creation.
+    /// In creation order.
     pub versions: Vec<VersionDescription>,
-    /// Marker of the next page; absent on the last one.
     pub next_token: Option<String>,
 }
 
-/// One version in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionDescription {
-    /// The version.
     pub version_id: VersionId,
-    /// Labels; omitted on the wire when there are none.
+    /// Omitted on the wire if empty.
     pub version_stages: Vec<StagingLabel>,
-    /// Time of its creation.
     pub created_date: Timestamp,
-    /// The UTC day of the last GetSecretValue of it.
+    /// The UTC day of the last GetSecretValue for this version.
     pub last_accessed_date: Option<Timestamp>,
-    /// The keys that encrypt it, by the names that AWS shows.
+    /// The KMS keys that encrypt this version, named as AWS displays them.
     pub kms_key_ids: Vec<String>,
 }
 
-/// GetRandomPassword's answer.
 #[derive(Debug)]
 pub struct GetRandomPasswordOutput {
     /// ASCII.
@@ -255,10 +218,10 @@ answers! {
     }
 }
 
-/// A secret's metadata as they stand in an answer.
+/// The wire representation of a secret's metadata.
 struct Described<'a> {
     secret: &'a SecretDescription,
-    /// Tells whether it is an entry of a listing, where AWS has another name for the versions.
+    /// True for a ListSecrets entry, where AWS uses a different name for the versions field.
     is_listed: bool,
 }
 
@@ -297,7 +260,7 @@ impl<'a> Described<'a> {
     }
 }
 
-/// DescribeSecret's answer, which is a structure of its own to clients of gRPC.
+/// The DescribeSecret response. For gRPC clients, the metadata is nested in a `Secret` field.
 impl Output for SecretDescription {
     fn members(&self, to: &mut dyn Writer) {
         let described = Described { secret: self, is_listed: false };

@@ -1,36 +1,33 @@
-//! Replication.
+//! Response types for multi-region replication of secrets.
 
 use api::answers;
 use types::{Region, SecretArn, Timestamp};
 
-/// The answer of an operation on a secret's regions.
+/// The response of operations that add or remove replica regions.
 #[derive(Clone, Debug)]
 pub struct ReplicationOutput {
-    /// The primary's ARN.
+    /// The primary secret's ARN.
     pub arn: SecretArn,
-    /// Every region that the secret is replicated to now.
+    /// All of the secret's replica regions after the operation.
     pub replication_status: Vec<ReplicationStatusDescription>,
 }
 
-/// State of the replication to one region.
+/// The replication status of one replica region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicationStatusDescription {
-    /// The region.
     pub region: Region,
-    /// The key, by the name that AWS shows.
+    /// The KMS key, named as AWS displays it.
     pub kms_key_id: String,
     /// `InSync` or `Failed`.
     pub status: &'static str,
-    /// Explanation of the status.
     pub status_message: String,
-    /// The UTC day of the last GetSecretValue there.
+    /// The UTC day of the last GetSecretValue in that region.
     pub last_accessed_date: Option<Timestamp>,
 }
 
-/// StopReplicationToReplica's answer.
 #[derive(Clone, Debug)]
 pub struct StopReplicationToReplicaOutput {
-    /// Of what was the replica.
+    /// The ARN of the former replica.
     pub arn: SecretArn,
 }
 

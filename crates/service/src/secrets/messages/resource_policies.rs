@@ -1,57 +1,47 @@
-//! Policies of secrets.
+//! Response types for the resource policies of secrets.
 
 use std::sync::Arc;
 
 use api::{Entries, Value, answers};
 use types::{SecretArn, SecretName};
 
-/// The one policy that a secret can have.
+/// The name of a secret's only resource policy.
 pub const DEFAULT_POLICY_NAME: &str = "default";
 
-/// The answer of PutResourcePolicy and of DeleteResourcePolicy.
+/// The response of PutResourcePolicy and DeleteResourcePolicy.
 #[derive(Clone, Debug)]
 pub struct ResourcePolicyOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
 }
 
-/// GetResourcePolicy's answer.
 #[derive(Clone, Debug)]
 pub struct GetResourcePolicyOutput {
-    /// The secret's ARN.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
-    /// The policy, byte for byte as it was given; absent when there is none.
+    /// The policy, byte for byte as submitted.
     pub resource_policy: Option<Arc<str>>,
 }
 
-/// ValidateResourcePolicy's answer: it passes if nothing was found.
+/// Validation passes if there are no findings.
 #[derive(Clone, Debug)]
 pub struct ValidateResourcePolicyOutput {
-    /// Faults of the policy.
     pub validation_errors: Vec<PolicyFinding>,
 }
 
-/// Something that a policy does and should not.
+/// A problem that policy validation found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyFinding {
-    /// Name of the check that found it.
     pub check_name: &'static str,
-    /// Description of the fault.
     pub error_message: &'static str,
 }
 
-/// ListResourcePolicies' answer. All policies of a secret are on its first page.
+/// Never paginated: the first page has all of a secret's policies.
 #[derive(Clone, Debug)]
 pub struct ListResourcePoliciesOutput {
-    /// Names.
     pub policy_names: Vec<&'static str>,
 }
 
-/// A policy in a listing.
 struct Listed(&'static str);
 
 answers! {

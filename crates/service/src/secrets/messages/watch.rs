@@ -1,72 +1,68 @@
-//! The request for a watch, and the messages that it consists of.
+//! The WatchSecrets request and the messages of its response stream.
 
 use ::api::{Output, Value, Writer, answers};
 use types::{SecretArn, VersionId};
 
 use super::{Described, GetSecretValueOutput, SecretDescription};
 
-/// WatchSecrets as it came.
+/// An unvalidated WatchSecrets request.
 #[derive(Clone, Debug, Default)]
 pub struct WatchSecretsInput {
-    /// Names and ARNs. A name may be of no secret yet.
+    /// Names or ARNs. A name may refer to a secret that does not exist yet.
     pub secret_ids: Vec<String>,
-    /// Beginnings of names.
     pub name_prefixes: Vec<String>,
-    /// Index of the last message of an earlier stream.
+    /// Resumes an earlier stream after the message with this index.
     pub after_index: Option<u64>,
-    /// History of that stream.
+    /// The history ID of that stream.
     pub history: Vec<u8>,
-    /// True if the current value is wanted with each change.
+    /// Whether to send the current value with each change.
     pub include_values: bool,
-    /// True if changes of metadata are wanted too.
+    /// Whether to report metadata changes too.
     pub include_metadata_changes: bool,
 }
 
-/// One message of a watch.
 #[derive(Debug)]
 pub struct WatchMessage {
-    /// Log index after which an interrupted watch goes on.
+    /// The log index after which an interrupted watch resumes.
     pub index: u64,
-    /// History of the indexes; in the first message only.
+    /// Identifies the log history that the indexes refer to. Set only in the first message.
     pub history: Option<Vec<u8>>,
-    /// The event.
     pub event: WatchEvent,
 }
 
-/// An event of a watch.
 #[derive(Debug)]
 pub enum WatchEvent {
-    /// A secret is there, with this as its newest change.
+    /// A secret exists, and this is its latest state.
     Changed(Box<ChangedSecret>),
-    /// A secret is not there any more, or may not be seen any more.
+    /// A secret no longer exists, or the watcher may no longer see it.
     Gone(UnseenSecret),
-    /// Everything comes anew.
+    /// The stream starts over and sends all secrets again.
     Reset,
-    /// Everything that was there at the beginning has been told.
+    /// All secrets that existed when the stream started have been sent.
     Synced,
-    /// Nothing that is acknowledged is missing.
+    /// The stream is up to date with all acknowledged writes.
     Progress,
 }
 
-/// A secret as it is now.
+/// The current state of a secret.
 #[derive(Debug)]
 pub struct ChangedSecret {
-    /// The metadata, without the regions.
+    /// The metadata, without replication status.
     pub secret: SecretDescription,
-    /// Version with the label AWSCURRENT.
+    /// The version labelled AWSCURRENT.
     pub current_version_id: Option<VersionId>,
-    /// Value of that version; absent where it was not asked for or may not be read.
+    /// The value of that version. `None` if it was not requested or the watcher may not read it.
     pub value: Option<GetSecretValueOutput>,
-    /// True if the watcher cannot read that value.
+    /// True if the watcher cannot read the value.
     pub is_refused: bool,
 }
 
-/// A secret that is gone for its watcher.
+/// A secret that was deleted or is no longer visible to the watcher.
 #[derive(Debug)]
 pub struct UnseenSecret {
-    /// ARN of the secret; absent where the watcher has never seen it.
+    /// `None` if the watcher has never seen the secret.
     pub arn: Option<SecretArn>,
-    /// Name of the secret; absent where the watcher has never seen it and has named it by an ARN.
+    /// `None` if the watcher specified an ARN and has never seen the secret.
     pub name: Option<String>,
 }
 

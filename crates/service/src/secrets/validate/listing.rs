@@ -1,4 +1,4 @@
-//! Parsing of listings.
+//! Parsing of ListSecrets, ListSecretVersionIds and BatchGetSecretValue.
 
 use std::collections::HashSet;
 
@@ -39,7 +39,6 @@ const FILTER_VALUE: Pattern = Pattern {
     matches: |text| text.bytes().all(|b| b.is_ascii_alphanumeric() || b" :_@/+=.-!".contains(&b)),
 };
 
-/// Parses ListSecrets.
 pub(crate) fn list_secrets(input: ListSecretsInput) -> Result<ListSecretsRequest, ApiError> {
     let given = input.filters.unwrap_or_default();
 
@@ -62,7 +61,6 @@ pub(crate) fn list_secrets(input: ListSecretsInput) -> Result<ListSecretsRequest
     })
 }
 
-/// Parses ListSecretVersionIds.
 pub(crate) fn list_secret_version_ids(
     input: ListSecretVersionIdsInput,
     namespace: &Namespace,
@@ -81,7 +79,8 @@ pub(crate) fn list_secret_version_ids(
     })
 }
 
-/// Parses BatchGetSecretValue, which AWS holds to the bounds of its model in words of its own.
+/// Parses BatchGetSecretValue, for which AWS reports limit violations with custom messages instead of the standard
+/// validation errors.
 pub(crate) fn batch_get_secret_value(
     input: BatchGetSecretValueInput,
     namespace: &Namespace,
@@ -143,7 +142,7 @@ pub(crate) fn batch_get_secret_value(
     }
 }
 
-/// The size of a page: as asked, else the largest.
+/// Returns the requested page size, which defaults to the maximum.
 pub(super) fn take_max_results(constraints: &mut Constraints, given: Option<i64>, largest: usize) -> usize {
     let most = i64::try_from(largest).unwrap_or(i64::MAX);
     let taken = constraints.number("maxResults", given, 1..=most);
@@ -162,7 +161,7 @@ fn filter_key(word: &str) -> Option<FilterKey> {
     FILTER_KEYS.iter().find(|(known, _)| *known == word).map(|(_, key)| *key)
 }
 
-/// Checks the shapes of filters, and gives their keys.
+/// Checks the filters' field constraints and returns their keys.
 fn take_filters(constraints: &mut Constraints, given: &[FilterInput]) -> Vec<Option<FilterKey>> {
     let mut keys = Vec::new();
     for (position, filter) in given.iter().enumerate() {

@@ -1,7 +1,8 @@
-//! Shape validation: from an `Input` to a request that cannot be wrong, with AWS's own texts, the same for every front.
+//! Input validation: turns an `Input` into a request that is valid by construction. All frontends share it, and errors
+//! use AWS's wording.
 //!
-//! Errors come in AWS's order: constraints of the shapes, all of them together; then the syntax of the secret's name;
-//! then the presence of the ClientRequestToken. What depends on the state comes later, in the use cases.
+//! Errors are reported in AWS's order: all field constraints together, then the syntax of the secret's name, then a
+//! missing ClientRequestToken. Checks that depend on the state run later, in the use cases.
 
 mod listing;
 mod random_password;

@@ -1,4 +1,4 @@
-//! Parsing of GetRandomPassword: which characters there are to draw from.
+//! Parsing of GetRandomPassword, which determines the allowed characters.
 
 use types::{ApiError, ErrorCode, limits};
 
@@ -10,7 +10,6 @@ const TOO_SHORT: &str = "Password length is too short based on the required type
 const NO_TYPE: &str = "All characters have been excluded from selection.";
 const EMPTY_TYPE: &str = "All characters of the desired type have been excluded.";
 
-/// Parses GetRandomPassword.
 pub(crate) fn get_random_password(input: GetRandomPasswordInput) -> Result<GetRandomPasswordRequest, ApiError> {
     let mut constraints = Constraints::default();
     let length = constraints.number("passwordLength", input.password_length, limits::PASSWORD_CHARS);

@@ -1,4 +1,4 @@
-//! Parsing of the operations on regions, and of CreateSecret's members for them.
+//! Parsing of replication operations, and of CreateSecret's replication fields.
 
 use std::collections::HashSet;
 
@@ -25,9 +25,9 @@ const REGION: Pattern = Pattern {
 /// A region to replicate to.
 #[derive(Clone, Debug)]
 pub(crate) struct AskedRegion {
-    /// Of the right form; absent where none was named.
+    /// A syntactically valid region, or `None` if the entry names none.
     pub(crate) region: Option<Region>,
-    /// The key's name; never empty.
+    /// The key identifier. Never empty.
     pub(crate) kms_key_id: Option<String>,
 }
 
@@ -40,33 +40,29 @@ pub(crate) struct AskedReplicas {
     pub(crate) force: bool,
 }
 
-/// ReplicateSecretToRegions, parsed.
 #[derive(Debug)]
 pub(crate) struct ReplicateSecretToRegionsRequest {
     pub(crate) secret: SecretTarget,
     pub(crate) replicas: AskedReplicas,
 }
 
-/// RemoveRegionsFromReplication, parsed.
 #[derive(Debug)]
 pub(crate) struct RemoveRegionsFromReplicationRequest {
     pub(crate) secret: SecretTarget,
     pub(crate) regions: Vec<Region>,
 }
 
-/// StopReplicationToReplica, parsed.
 #[derive(Debug)]
 pub(crate) struct StopReplicationToReplicaRequest {
     pub(crate) secret: SecretTarget,
 }
 
-/// AssociateCrossAccountReplica or DisassociateCrossAccountReplica, parsed.
+/// A parsed AssociateCrossAccountReplica or DisassociateCrossAccountReplica request.
 #[derive(Debug)]
 pub(crate) struct CrossAccountReplicaRequest {
     pub(crate) secret: SecretTarget,
 }
 
-/// Parses ReplicateSecretToRegions.
 pub(crate) fn replicate_secret_to_regions(
     input: ReplicateSecretToRegionsInput,
     namespace: &Namespace,
@@ -81,7 +77,6 @@ pub(crate) fn replicate_secret_to_regions(
     Ok(ReplicateSecretToRegionsRequest { secret: target(secret_id, namespace)?, replicas })
 }
 
-/// Parses RemoveRegionsFromReplication.
 pub(crate) fn remove_regions_from_replication(
     input: RemoveRegionsFromReplicationInput,
     namespace: &Namespace,
@@ -105,7 +100,6 @@ pub(crate) fn remove_regions_from_replication(
     Ok(RemoveRegionsFromReplicationRequest { secret: target(secret_id, namespace)?, regions: removed })
 }
 
-/// Parses StopReplicationToReplica.
 pub(crate) fn stop_replication_to_replica(
     input: StopReplicationToReplicaInput,
     namespace: &Namespace,
@@ -116,7 +110,6 @@ pub(crate) fn stop_replication_to_replica(
     Ok(StopReplicationToReplicaRequest { secret: target(secret_id, namespace)? })
 }
 
-/// Parses AssociateCrossAccountReplica.
 pub(crate) fn associate_cross_account_replica(
     input: AssociateCrossAccountReplicaInput,
     namespace: &Namespace,
@@ -130,7 +123,6 @@ pub(crate) fn associate_cross_account_replica(
     Ok(CrossAccountReplicaRequest { secret: target(secret_id, namespace)? })
 }
 
-/// Parses DisassociateCrossAccountReplica.
 pub(crate) fn disassociate_cross_account_replica(
     input: DisassociateCrossAccountReplicaInput,
     namespace: &Namespace,
@@ -142,7 +134,7 @@ pub(crate) fn disassociate_cross_account_replica(
     Ok(CrossAccountReplicaRequest { secret: target(secret_id, namespace)? })
 }
 
-/// Takes the regions of an input, with the constraints of their shapes. A region that is named twice is one.
+/// Extracts the replica regions, checks their field constraints and removes duplicates.
 pub(super) fn take_replicas(
     constraints: &mut Constraints,
     given: Option<Vec<ReplicaRegionInput>>,

@@ -1,4 +1,4 @@
-//! Requests whose every member is parsed.
+//! Parsed and validated Secrets Manager requests.
 
 use std::sync::Arc;
 
@@ -9,181 +9,161 @@ use super::replication::AskedReplicas;
 use crate::pipeline::resource_id::SecretTarget;
 use crate::pipeline::vault::SecretValue;
 
-/// CreateSecret, parsed.
 #[derive(Debug)]
 pub(crate) struct CreateSecretRequest {
     pub(crate) name: SecretName,
-    /// The ARN. Its suffix is drawn here, so that the secret that is decided on is the one that is made.
+    /// The random suffix is generated during parsing, so that the ARN that is authorized is the one that is created.
     pub(crate) arn: SecretArn,
     /// The ClientRequestToken.
     pub(crate) token: VersionId,
-    /// The description; never empty.
+    /// Never empty.
     pub(crate) description: Option<Arc<str>>,
-    /// The key's name; never empty.
+    /// The key identifier. Never empty.
     pub(crate) kms_key_id: Option<String>,
     /// The first version's value.
     pub(crate) value: Option<SecretValue>,
-    /// Without duplicate keys.
+    /// Tag keys are unique.
     pub(crate) tags: Vec<Tag>,
-    /// The regions to replicate the secret to.
     pub(crate) replicas: AskedReplicas,
-    /// True if the secret is to be the replica of another account's secret.
+    /// Whether the secret is to be a replica of another account's secret.
     pub(crate) of_other_account: bool,
 }
 
-/// GetSecretValue, parsed.
 #[derive(Debug)]
 pub(crate) struct GetSecretValueRequest {
     pub(crate) secret: SecretTarget,
-    /// A version, by id.
     pub(crate) version_id: Option<VersionId>,
-    /// A version, by label.
     pub(crate) version_stage: Option<StagingLabel>,
 }
 
-/// BatchGetSecretValue, parsed.
 #[derive(Debug)]
 pub(crate) enum BatchGetSecretValueRequest {
-    /// These, one to twenty.
+    /// An explicit list of 1 to 20 secrets.
     Named(Vec<NamedSecret>),
-    /// A page of those that match filters.
+    /// One page of the secrets that match the filters.
     Listed(ListSecretsRequest),
 }
 
-/// A secret of a batch.
+/// One entry in a batch's list of secret IDs.
 #[derive(Debug)]
 pub(crate) struct NamedSecret {
-    /// The `SecretId` as the caller wrote it.
+    /// The `SecretId` as given in the request.
     pub(crate) given: String,
-    /// The secret, or what is wrong with the name, which is said of this secret only.
+    /// An invalid ID fails only this entry, not the whole batch.
     pub(crate) target: Result<SecretTarget, ApiError>,
 }
 
-/// PutSecretValue, parsed.
 #[derive(Debug)]
 pub(crate) struct PutSecretValueRequest {
     pub(crate) secret: SecretTarget,
     /// The ClientRequestToken.
     pub(crate) token: VersionId,
-    /// The value, or what is wrong with the two members for it, which is said only of a secret that exists.
+    /// An error in `SecretString` or `SecretBinary` is deferred, and reported only if the secret exists.
     pub(crate) value: Result<SecretValue, ApiError>,
-    /// Never empty, each once: AWSCURRENT where the request names none.
+    /// Non-empty and without duplicates. Defaults to AWSCURRENT.
     pub(crate) stages: Vec<StagingLabel>,
-    /// The version that must be AWSCURRENT.
+    /// If set, the write succeeds only if this version is AWSCURRENT.
     pub(crate) expected_current: Option<VersionId>,
 }
 
-/// DescribeSecret, parsed.
 #[derive(Debug)]
 pub(crate) struct DescribeSecretRequest {
     pub(crate) secret: SecretTarget,
 }
 
-/// DeleteSecret, parsed.
 #[derive(Debug)]
 pub(crate) struct DeleteSecretRequest {
     pub(crate) secret: SecretTarget,
-    /// With a window or at once.
     pub(crate) mode: DeleteMode,
 }
 
-/// ListSecrets, parsed.
 #[derive(Debug)]
 pub(crate) struct ListSecretsRequest {
     /// 1 to 100.
     pub(crate) max_results: usize,
-    /// From the page before.
+    /// The token returned with the previous page.
     pub(crate) next_token: Option<String>,
     /// All must match.
     pub(crate) filters: Vec<Filter>,
-    /// The order's key.
     pub(crate) sort_by: SortBy,
-    /// The order's direction.
     pub(crate) descending: bool,
-    /// True if secrets in their deletion window are listed.
+    /// Whether to include secrets that are scheduled for deletion.
     pub(crate) include_planned_deletion: bool,
 }
 
-/// UpdateSecret, parsed.
 #[derive(Debug)]
 pub(crate) struct UpdateSecretRequest {
     pub(crate) secret: SecretTarget,
     /// The ClientRequestToken.
     pub(crate) token: VersionId,
-    /// Empty to remove it.
+    /// An empty string removes the description.
     pub(crate) description: Option<Arc<str>>,
-    /// Empty for the default key.
+    /// An empty string selects the default key.
     pub(crate) kms_key_id: Option<String>,
-    /// A new value, or what is wrong with the two members for it, which is said only of a secret that exists.
+    /// An error in `SecretString` or `SecretBinary` is deferred, and reported only if the secret exists.
     pub(crate) value: Result<Option<SecretValue>, ApiError>,
-    /// The version that must be AWSCURRENT.
+    /// If set, the write succeeds only if this version is AWSCURRENT.
     pub(crate) expected_current: Option<VersionId>,
 }
 
-/// UpdateSecretVersionStage, parsed. Which of the two versions must be there depends on where the label is.
+/// A parsed UpdateSecretVersionStage request. Which of the two version IDs is required depends on where the label is
+/// attached.
 #[derive(Debug)]
 pub(crate) struct UpdateSecretVersionStageRequest {
     pub(crate) secret: SecretTarget,
-    /// The label.
     pub(crate) label: StagingLabel,
-    /// The version that has it.
+    /// The version that currently has the label.
     pub(crate) remove_from: Option<VersionId>,
-    /// The version that gets it.
+    /// The version to attach the label to.
     pub(crate) move_to: Option<VersionId>,
 }
 
-/// ListSecretVersionIds, parsed.
 #[derive(Debug)]
 pub(crate) struct ListSecretVersionIdsRequest {
     pub(crate) secret: SecretTarget,
     /// 1 to 100.
     pub(crate) max_results: usize,
-    /// From the page before.
+    /// The token returned with the previous page.
     pub(crate) next_token: Option<String>,
-    /// True if versions without a label are listed.
+    /// Whether to include versions without a staging label.
     pub(crate) include_deprecated: bool,
 }
 
-/// TagResource, parsed.
 #[derive(Debug)]
 pub(crate) struct TagResourceRequest {
     pub(crate) secret: SecretTarget,
-    /// Without duplicate keys.
+    /// Tag keys are unique.
     pub(crate) tags: Vec<Tag>,
 }
 
-/// UntagResource, parsed.
 #[derive(Debug)]
 pub(crate) struct UntagResourceRequest {
     pub(crate) secret: SecretTarget,
     pub(crate) keys: Vec<Arc<str>>,
 }
 
-/// GetRandomPassword, parsed: a password that can be made.
+/// A parsed GetRandomPassword request whose requirements can be satisfied.
 #[derive(Debug)]
 pub(crate) struct GetRandomPasswordRequest {
-    /// At least 1, and at least one for each required type.
+    /// At least 1, and at least the number of required types.
     pub(crate) length: usize,
-    /// The characters of each type that it may have; at least one type, none empty.
+    /// The allowed characters, grouped by type. There is at least one group, and none is empty.
     pub(crate) types: Vec<Vec<u8>>,
-    /// True if the password needs a character of each type.
+    /// Whether the password must contain a character of each type.
     pub(crate) require_each: bool,
 }
 
-/// The order of ListSecrets.
+/// The sort key of ListSecrets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SortBy {
-    /// The order of creation.
     CreatedDate,
-    /// The day of the last GetSecretValue; secrets never read come first.
+    /// The day of the last GetSecretValue. Secrets that were never read come first.
     LastAccessedDate,
-    /// The last change.
     LastChangedDate,
-    /// The name.
     Name,
 }
 
-/// The attribute that a filter looks at.
+/// The attribute that a filter matches against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FilterKey {
     /// The description, by words.
@@ -202,20 +182,18 @@ pub(crate) enum FilterKey {
     All,
 }
 
-/// One value of a filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FilterValue {
-    /// True if the value began with `!`.
+    /// Whether the value started with `!`.
     pub(crate) negated: bool,
-    /// Without the `!`.
+    /// The value without the `!`.
     pub(crate) text: String,
 }
 
-/// One filter: any of its values must match.
+/// A filter. At least one of its positive values must match, and none of its negated values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Filter {
-    /// The attribute that the filter looks at.
     pub(crate) key: FilterKey,
-    /// One to ten.
+    /// 1 to 10 values.
     pub(crate) values: Vec<FilterValue>,
 }

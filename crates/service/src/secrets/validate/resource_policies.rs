@@ -1,4 +1,4 @@
-//! Parsing of the operations on policies of secrets.
+//! Parsing of resource policy operations for secrets.
 
 use std::sync::Arc;
 
@@ -20,59 +20,51 @@ const POLICY_NAME: Pattern = Pattern {
     matches: |text| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_'),
 };
 
-/// A policy as it was written and as it was read.
+/// A parsed policy with its original text.
 #[derive(Debug)]
 pub(crate) struct ReadPolicy {
-    /// As it came.
     pub(crate) text: Arc<str>,
-    /// The parsed policy.
     pub(crate) policy: Policy,
 }
 
-/// PutResourcePolicy, parsed.
 #[derive(Debug)]
 pub(crate) struct PutResourcePolicyRequest {
     pub(crate) secret: SecretTarget,
-    /// True if the policy has the only name that it can have.
+    /// Whether the policy name is `default`, the only valid one.
     pub(crate) is_default: bool,
-    /// The policy, or its fault. A fault of the secret is reported first.
+    /// A parse error is deferred, so that errors about the secret are reported first.
     pub(crate) policy: Result<ReadPolicy, ApiError>,
     pub(crate) block_public_policy: bool,
 }
 
-/// GetResourcePolicy, parsed.
 #[derive(Debug)]
 pub(crate) struct GetResourcePolicyRequest {
     pub(crate) secret: SecretTarget,
-    /// True if the policy has the only name that it can have.
+    /// Whether the policy name is `default`, the only valid one.
     pub(crate) is_default: bool,
 }
 
-/// DeleteResourcePolicy, parsed.
 #[derive(Debug)]
 pub(crate) struct DeleteResourcePolicyRequest {
     pub(crate) secret: SecretTarget,
-    /// True if the policy has the only name that it can have.
+    /// Whether the policy name is `default`, the only valid one.
     pub(crate) is_default: bool,
 }
 
-/// ValidateResourcePolicy, parsed.
 #[derive(Debug)]
 pub(crate) struct ValidateResourcePolicyRequest {
     pub(crate) secret: Option<SecretTarget>,
-    /// As of PutResourcePolicy.
+    /// A parse error is deferred, as for PutResourcePolicy.
     pub(crate) policy: Result<ReadPolicy, ApiError>,
 }
 
-/// ListResourcePolicies, parsed.
 #[derive(Debug)]
 pub(crate) struct ListResourcePoliciesRequest {
     pub(crate) secret: SecretTarget,
-    /// True if the request claims to go on where another one ended.
+    /// Whether the request has a NextToken.
     pub(crate) goes_on: bool,
 }
 
-/// Parses PutResourcePolicy.
 pub(crate) fn put_resource_policy(
     input: PutResourcePolicyInput,
     namespace: &Namespace,
@@ -93,7 +85,6 @@ pub(crate) fn put_resource_policy(
     })
 }
 
-/// Parses GetResourcePolicy.
 pub(crate) fn get_resource_policy(
     input: GetResourcePolicyInput,
     namespace: &Namespace,
@@ -105,7 +96,6 @@ pub(crate) fn get_resource_policy(
     Ok(GetResourcePolicyRequest { secret: target(secret_id, namespace)?, is_default })
 }
 
-/// Parses DeleteResourcePolicy.
 pub(crate) fn delete_resource_policy(
     input: DeleteResourcePolicyInput,
     namespace: &Namespace,
@@ -117,7 +107,6 @@ pub(crate) fn delete_resource_policy(
     Ok(DeleteResourcePolicyRequest { secret: target(secret_id, namespace)?, is_default })
 }
 
-/// Parses ValidateResourcePolicy.
 pub(crate) fn validate_resource_policy(
     input: ValidateResourcePolicyInput,
     namespace: &Namespace,
@@ -130,21 +119,20 @@ pub(crate) fn validate_resource_policy(
     Ok(ValidateResourcePolicyRequest { secret, policy: read(text) })
 }
 
-/// Parses ListResourcePolicies.
 pub(crate) fn list_resource_policies(
     input: ListResourcePoliciesInput,
     namespace: &Namespace,
 ) -> Result<ListResourcePoliciesRequest, ApiError> {
     let mut constraints = Constraints::default();
     let secret_id = take_secret_id(&mut constraints, input.secret_id);
-    // Any page is long enough for all that there is.
+    // The result fits on a page of any size.
     let _max_results = take_max_results(&mut constraints, input.max_results, limits::PAGE_ENTRIES);
     let next_token = take_next_token(&mut constraints, input.next_token);
     constraints.finish()?;
     Ok(ListResourcePoliciesRequest { secret: target(secret_id, namespace)?, goes_on: next_token.is_some() })
 }
 
-/// Returns whether the name is the only one that a policy can have.
+/// Validates the policy name and returns whether it is `default` or omitted.
 fn take_policy_name(constraints: &mut Constraints, given: Option<&str>) -> bool {
     let Some(name) = given else { return true };
     constraints.text("policyName", given.map(str::to_owned), 1..=limits::POLICY_NAME_CHARS);
@@ -157,7 +145,8 @@ fn read(text: String) -> Result<ReadPolicy, ApiError> {
     Ok(ReadPolicy { text: text.into(), policy })
 }
 
-/// The fault and its place, after AWS's own words. Programs look for AWS's words about a principal.
+/// Builds the error for a malformed policy: AWS's wording, then the problem and its location. Clients match on AWS's
+/// message about principals.
 pub(crate) fn malformed(error: &Malformed) -> ApiError {
     let message = match error.is_principal {
         true => format!("This resource policy contains an {error}."),

@@ -1,4 +1,4 @@
-//! Parsing of the operations on one secret.
+//! Parsing of operations on a single secret.
 
 use state::DeleteMode;
 use types::{ApiError, ErrorCode, Namespace, Plaintext, SecretName, StagingLabel, VersionId, limits};
@@ -30,7 +30,6 @@ const ROTATION_TOKEN: Pattern = Pattern {
     matches: |text| !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-'),
 };
 
-/// Parses CreateSecret.
 pub(crate) fn create_secret(input: CreateSecretInput, namespace: &Namespace) -> Result<CreateSecretRequest, ApiError> {
     let mut constraints = Constraints::default();
     let name = constraints.required("name", input.name, 1..=limits::SECRET_NAME_CHARS);
@@ -60,7 +59,6 @@ pub(crate) fn create_secret(input: CreateSecretInput, namespace: &Namespace) -> 
     })
 }
 
-/// Parses GetSecretValue.
 pub(crate) fn get_secret_value(
     input: GetSecretValueInput,
     namespace: &Namespace,
@@ -73,7 +71,6 @@ pub(crate) fn get_secret_value(
     Ok(GetSecretValueRequest { secret: target(secret_id, namespace)?, version_id, version_stage })
 }
 
-/// Parses PutSecretValue.
 pub(crate) fn put_secret_value(
     input: PutSecretValueInput,
     namespace: &Namespace,
@@ -94,7 +91,6 @@ pub(crate) fn put_secret_value(
     Ok(PutSecretValueRequest { secret, token, value, stages, expected_current })
 }
 
-/// Parses DescribeSecret.
 pub(crate) fn describe_secret(
     input: DescribeSecretInput,
     namespace: &Namespace,
@@ -105,7 +101,7 @@ pub(crate) fn describe_secret(
     Ok(DescribeSecretRequest { secret: target(secret_id, namespace)? })
 }
 
-/// Parses DeleteSecret. A bad window is refused even when the secret does not exist.
+/// Parses DeleteSecret. An invalid recovery window is rejected even if the secret does not exist.
 pub(crate) fn delete_secret(input: DeleteSecretInput, namespace: &Namespace) -> Result<DeleteSecretRequest, ApiError> {
     let mut constraints = Constraints::default();
     let secret_id = take_secret_id(&mut constraints, input.secret_id);
@@ -122,7 +118,6 @@ pub(crate) fn delete_secret(input: DeleteSecretInput, namespace: &Namespace) -> 
     Ok(DeleteSecretRequest { secret, mode })
 }
 
-/// Parses UpdateSecret.
 pub(crate) fn update_secret(input: UpdateSecretInput, namespace: &Namespace) -> Result<UpdateSecretRequest, ApiError> {
     let mut constraints = Constraints::default();
     let secret_id = take_secret_id(&mut constraints, input.secret_id);
@@ -150,7 +145,6 @@ fn take_expected(constraints: &mut Constraints, id: Option<&str>) -> Option<Vers
     constraints.parsed("expectedCurrentVersionId", id, 32..=64, VersionId::parse)
 }
 
-/// Parses UpdateSecretVersionStage.
 pub(crate) fn update_secret_version_stage(
     input: UpdateSecretVersionStageInput,
     namespace: &Namespace,
@@ -166,12 +160,11 @@ pub(crate) fn update_secret_version_stage(
     constraints.finish()?;
 
     let secret = target(secret_id, namespace)?;
-    // The member is present, or its constraint would have failed.
+    // The constraints above guarantee that the field is present.
     let label = label.ok_or(ErrorCode::InternalService)?;
     Ok(UpdateSecretVersionStageRequest { secret, label, remove_from, move_to })
 }
 
-/// Parses TagResource.
 pub(crate) fn tag_resource(input: TagResourceInput, namespace: &Namespace) -> Result<TagResourceRequest, ApiError> {
     let mut constraints = Constraints::default();
     let secret_id = take_secret_id(&mut constraints, input.secret_id);
@@ -186,7 +179,6 @@ pub(crate) fn tag_resource(input: TagResourceInput, namespace: &Namespace) -> Re
     Ok(TagResourceRequest { secret, tags })
 }
 
-/// Parses UntagResource.
 pub(crate) fn untag_resource(
     input: UntagResourceInput,
     namespace: &Namespace,
@@ -223,10 +215,10 @@ fn take_stages(constraints: &mut Constraints, given: Option<Vec<String>>) -> Vec
     stages
 }
 
-/// The model counts the characters of a text; its bytes are counted by [`one_value`].
+/// Checks value lengths as AWS's model does, in characters for a string. [`one_value`] checks a string's size in bytes.
 fn check_value_lengths(constraints: &mut Constraints, string: Option<&Plaintext>, binary: Option<&Plaintext>) {
     let allowed = 1..=limits::SECRET_VALUE_BYTES;
-    // A byte of UTF-8 that goes on with a character begins with the bits 10.
+    // Count characters by skipping UTF-8 continuation bytes (`10xxxxxx`).
     let characters = |text: &Plaintext| text.expose_secret().iter().filter(|byte| **byte & 0xc0 != 0x80).count();
     constraints.sensitive("secretString", string.map(characters), allowed.clone());
     constraints.sensitive("secretBinary", binary.map(Plaintext::len), allowed);
@@ -234,7 +226,7 @@ fn check_value_lengths(constraints: &mut Constraints, string: Option<&Plaintext>
 
 fn check_rotation_token(constraints: &mut Constraints, given: Option<&Plaintext>) {
     let Some(token) = given else { return };
-    // Both fronts read a text; what is none has no character that the pattern allows.
+    // Both APIs supply a string. Invalid UTF-8 is treated as empty, which fails the pattern.
     let text = str::from_utf8(token.expose_secret()).unwrap_or_default();
     constraints.sensitive("rotationToken", Some(text.chars().count()), ROTATION_TOKEN_CHARS);
     constraints.sensitive_pattern("rotationToken", text, &ROTATION_TOKEN);
@@ -252,7 +244,7 @@ fn one_value(string: Option<Plaintext>, binary: Option<Plaintext>) -> Result<Opt
     }
 }
 
-/// The name of a new secret: `!` is for names that a service gives.
+/// Parses the name of a new secret. `!` is reserved for names that services assign.
 fn new_name(text: &str) -> Result<SecretName, ApiError> {
     let name = SecretName::parse(text).map_err(invalid_name)?;
     if text.contains('!') { Err(invalid_name(types::names::NameError::SecretName)) } else { Ok(name) }

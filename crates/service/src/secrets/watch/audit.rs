@@ -14,13 +14,13 @@ use crate::pipeline::{Pipeline, RequestContext};
 use crate::secrets::validate::DescribeSecretRequest;
 
 const SECRET_TYPE: &str = "AWS::SecretsManager::Secret";
-/// Bytes of a resource in a record, other than its ARN and name.
+/// Size of a resource entry in a record, excluding its ARN and name.
 const RESOURCE_OVERHEAD_BYTES: usize = 64;
 
-/// Names the watched secrets and prefixes in the record that opens a watch.
+/// Lists the watched secrets and prefixes in the audit record that opens a watch.
 ///
-/// A record has a size limit, and it counts the secrets that do not fit. Existing secrets come first, so that invented
-/// names cannot displace them.
+/// Records have a size limit, so secrets that do not fit are only counted. Existing secrets come first, so that
+/// invented names cannot displace them.
 pub(super) fn describe(request: &WatchRequest, ctx: &RequestContext<'_>, record: &mut OpenRecord<'_>) {
     let mut resources: Vec<_> = request.targets.iter().map(|target| resource(&target.secret, ctx)).collect();
     resources.sort_by(|(exists, one), (other_exists, other)| (other_exists, &one.arn).cmp(&(exists, &other.arn)));

@@ -1,14 +1,14 @@
-//! The slots and the memory that watches hold for as long as they last.
+//! Limits on the slots and memory that open watches hold.
 //!
-//! A watch by names needs no permission, so any principal can open one. Each account therefore has a share of every
-//! pool, and each principal a smaller share of the memory.
+//! A watch by name needs no permission, so any principal can open one. Each account is therefore limited to a share of
+//! every pool, and each principal to a smaller share of the memory.
 
 use tasks::{FairPool, Permit, PoolLimits};
 use types::{AccountId, ApiError, ErrorCode, Principal, limits};
 
-/// Bytes that all watches of a node hold for their names, prefixes and marks.
+/// Memory limit for the names, prefixes and marks of all watches on a node.
 pub(super) const WATCH_BYTES: usize = 96 << 20;
-/// The share of one account. It covers [`limits::WATCHES_PER_PRINCIPAL`].
+/// The share of each pool that one account may use. It is enough for [`limits::WATCHES_PER_PRINCIPAL`].
 const ACCOUNT_SHARE_PERCENT: u8 = 90;
 /// The share of [`WATCH_BYTES`] for the requests of one principal.
 const PRINCIPAL_SHARE_PERCENT: u8 = 75;

@@ -1,4 +1,4 @@
-//! The task that follows the state of a node while anybody watches.
+//! The background task that follows a node's state while it has watchers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use super::Watchers;
 use crate::pipeline::Pipeline;
 use crate::pipeline::replicated::Replicated;
 
-/// Pause between two looks at the state. Changes in between are marked together.
+/// Interval between polls of the state. Changes within an interval are marked together.
 const FOLLOW_PAUSE: Duration = Duration::from_millis(10);
-/// Shortest time between two decisions on everything that is watched, after changes of access.
+/// Minimum interval between reauthorizations of all watched secrets after permissions change.
 const DECISION_PAUSE: Duration = Duration::from_secs(2);
-/// Log entries between two looks above which everything is marked without a comparison. The state has come from another
-/// node then, and shares nothing with the one before.
+/// If the log advanced by more entries than this between polls, everything is marked without a diff. Such a state came
+/// from another node and shares no structure with the previous one.
 const FAR_APART: u64 = 1_000;
 
-/// Marks changes and passes read barriers until nobody watches.
+/// Marks changes and runs read barriers until no watchers remain.
 pub(super) async fn follow<R: Replicated>(pipeline: Arc<Pipeline<R>>) {
     tokio::select! {
         () = mark_changes(&pipeline) => {}
@@ -48,7 +48,7 @@ async fn mark_changes<R: Replicated>(pipeline: &Pipeline<R>) {
     }
 }
 
-/// Secrets that have changed between two states; `None` for too many.
+/// Returns the secrets that changed between two states, or `None` if there are too many.
 fn changed(state: &Published, seen: &Published) -> Option<Vec<Arc<Secret>>> {
     if state.applied_index - seen.applied_index > FAR_APART {
         return None;
@@ -57,7 +57,8 @@ fn changed(state: &Published, seen: &Published) -> Option<Vec<Arc<Secret>>> {
     Some(changed.cloned().collect::<Vec<_>>()).filter(|changed| changed.len() <= limits::MARKED_SECRETS)
 }
 
-/// Passes a read barrier for all watchers together. One that hears nothing for a while knows that it may miss changes.
+/// Runs a periodic read barrier on behalf of all watchers. A watcher that gets no message for a while knows that it may
+/// be missing changes.
 async fn confirm<R: Replicated>(pipeline: &Pipeline<R>) {
     loop {
         sleep(limits::WATCH_PROGRESS).await;

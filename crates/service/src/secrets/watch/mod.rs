@@ -1,25 +1,25 @@
-//! Watches: a caller is told of secrets when they change, instead of asking again and again.
+//! Watches: streaming notifications of changes to secrets, as an alternative to polling.
 //!
-//! A watch tells the state and no history: each secret once, with its newest change. So nothing is ever lost to a
-//! compaction, and a slow reader costs nothing. What has changed since a log index is found in the state itself
-//! (`state/src/secrets/change_history.rs`), so a watch goes on where an earlier one has ended, on any node.
+//! A watch reports state, not history: each secret once, with its latest change. Log compaction therefore never loses
+//! events, and a slow reader builds up no backlog. The state itself records what changed since a log index, so a watch
+//! can resume on any node.
 //!
 //! ```text
-//! change_feed   one task a node compares states while anybody watches, and passes a read barrier every 10 s
-//!   |- registry     who watches what, and what each watcher has to look at
-//!   |- capacity     the slots and the memory of watches, shared by account
-//! Watch    looks at its marks, and tells of one secret after the other
-//!   |- request      the secrets that are watched
-//!   |- audit        the records of a watch
-//!   `- visibility   what the watcher may see, decided anew on each state that it is told of
+//! follower  one task per node: diffs states while there are watchers, and runs a read barrier every 10 s
+//!   |- marks       who watches what, and what each watcher must recheck
+//!   |- capacity    slots and memory for watches, shared fairly among accounts
+//! Watch     processes its marks and reports one secret at a time
+//!   |- request     the watched secrets
+//!   |- audit       the watch's audit records
+//!   `- visibility  what the watcher may see, reauthorized against each state
 //! ```
 //!
 //! # Correctness
-//! * The decision on a secret and what is told of it come from one state. So after a revocation was acknowledged,
-//!   nothing is told of later changes, on any node.
-//! * Messages come in the order of their indexes, and everything up to the index of a message has been told. Of several
-//!   changes with one index, only the last message has that index; the others have the one before. A Reset begins the
-//!   indexes anew.
+//! * A secret is authorized and reported from the same state. Once a revocation has been acknowledged, no node reports
+//!   later changes.
+//! * Messages arrive in index order, and everything up to a message's index has been reported. If several changes share
+//!   an index, only the last message carries it, and the others carry the preceding index. A Reset restarts the
+//!   indexes.
 
 mod audit;
 mod capacity;
@@ -55,49 +55,48 @@ use crate::service::Service;
 
 pub(crate) use registry::{Watchers, share};
 
-/// Shortest time between two looks of a watcher at its marks. Changes in between are told as one.
+/// Minimum interval between a watcher's checks of its marks. Changes within an interval are coalesced.
 const LOOK_PAUSE: Duration = Duration::from_millis(50);
-/// Pause before the next look whether this node has what a read barrier has promised.
+/// Polling interval while waiting for the followed state to reach the initial read barrier.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(5);
-/// Secrets that are decided on before others on the runtime have their turn.
+/// Number of secrets to authorize before yielding to the runtime.
 const SECRETS_A_TURN: u32 = 64;
 /// Steps for checking whether a deleted secret was watched.
 const STEPS_PER_GONE_SECRET: u64 = 256;
 
-/// Messages of a watch. After an error there is none.
+/// The messages of a watch. The stream ends after an error.
 pub type Watching = BoxStream<'static, Result<WatchMessage, ApiError>>;
 
 impl Service {
-    /// Begins a watch.
+    /// Starts a watch.
     ///
     /// # Errors
-    /// Validation; AccessDenied for prefixes, if the caller may not list secrets; ServiceUnavailable without a quorum,
-    /// and like Throttling when there are too many watches.
+    /// Validation for invalid input. AccessDenied if the request has prefixes and the caller may not list secrets.
+    /// ServiceUnavailable without a quorum. ServiceUnavailable or Throttling if there are too many watches.
     pub async fn watch(&self, caller: Caller, input: WatchSecretsInput) -> Result<Watching, ApiError> {
         Ok(Watch::begin(self.pipeline.clone(), caller, input).await?.into_stream())
     }
 }
 
-/// One watch.
 pub(crate) struct Watch<R: Replicated + 'static> {
     pipeline: Arc<Pipeline<R>>,
     caller: Caller,
     request: WatchRequest,
     place: Place,
-    /// Log index of the read barrier at the beginning.
+    /// Log index of the initial read barrier.
     begun_at: u64,
-    /// History of the indexes, until it is told.
+    /// ID of the history that the indexes belong to. It is sent with the first message.
     history: Option<Vec<u8>>,
     stage: Stage,
-    /// Log index up to which the watcher knows everything; `None` if it knows nothing.
+    /// Log index through which the watcher is up to date, or `None` if it knows nothing yet.
     known_through: Option<u64>,
-    /// Log index of the last state on which everything was decided.
+    /// Log index of the last state against which every secret was authorized.
     decided_at: u64,
-    /// Secrets that the watcher knows, and whether it may read their values.
+    /// Secrets that the watcher knows of, and whether it may read their values.
     told: BTreeMap<SecretUid, bool>,
-    /// Secrets to tell of, in the order of their indexes.
+    /// Secrets to report, in index order.
     due: VecDeque<Due>,
-    /// Names of a watcher that comes back, which it may not describe now.
+    /// Names and ARNs that a resuming watcher may no longer describe.
     denied: Vec<UnseenSecret>,
     has_progress: bool,
     last_index: u64,
@@ -107,30 +106,30 @@ pub(crate) struct Watch<R: Replicated + 'static> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// The watcher has to be told that everything comes anew.
+    /// The watcher must be sent a Reset.
     Resets,
-    /// Nothing was looked at yet.
+    /// The initial scan has not run yet.
     Begins,
-    /// All that there was at the beginning is being told.
+    /// The secrets from the initial scan are being reported.
     Syncs,
-    /// The watcher waits for changes.
+    /// The watcher is waiting for changes.
     Waits,
 }
 
-/// A secret that there may be something to tell of.
+/// A secret that may need an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Due {
     index: u64,
     uid: SecretUid,
-    /// True if the secret was there.
+    /// Whether the secret existed when it was checked.
     is_there: bool,
-    /// True if the watcher has to hear of it in any case. Otherwise only if it sees another thing than before.
+    /// Whether to report it unconditionally. Otherwise it is reported only if the watcher's view of it has changed.
     is_news: bool,
-    /// True if the watcher may know the secret from an earlier watch.
+    /// Whether the watcher may know the secret from an earlier watch.
     may_be_known: bool,
 }
 
-/// The parts of a watch that its request decides.
+/// The parts of a watch that are derived from its request.
 struct Begun {
     request: WatchRequest,
     place: Place,
@@ -141,10 +140,10 @@ struct Begun {
 }
 
 impl<R: Replicated + 'static> Watch<R> {
-    /// Begins a watch, with a record of it: as a listing if it has prefixes, and else as a description.
+    /// Starts a watch. It is audited as ListSecrets if it has prefixes, and as DescribeSecret otherwise.
     ///
     /// # Errors
-    /// Errors of [`Service::watch`].
+    /// See [`Service::watch`].
     pub(crate) async fn begin(
         pipeline: Arc<Pipeline<R>>,
         caller: Caller,
@@ -188,8 +187,8 @@ impl<R: Replicated + 'static> Watch<R> {
     /// Waits for the next message.
     ///
     /// # Errors
-    /// The reason why the watch ends: the caller is not known any more or may not list secrets, or the node cannot
-    /// serve it.
+    /// An error ends the watch: the caller no longer authenticates or may no longer list secrets, or the node cannot
+    /// serve the watch.
     pub(crate) async fn next(&mut self) -> Result<WatchMessage, ApiError> {
         loop {
             if let Some(due) = self.due.pop_front() {
@@ -235,7 +234,7 @@ impl<R: Replicated + 'static> Watch<R> {
         WatchMessage { index: self.last_index, history: self.history.take(), event }
     }
 
-    /// Finds out what there is to tell up to the state that the marks lead to.
+    /// Takes the marks and queues the secrets to report, up to the followed state.
     async fn look(&mut self) -> Result<(), ApiError> {
         let Taken { state, marks, is_confirmed } = self.place.take();
         self.caller.arrived = std::time::Instant::now();
@@ -291,7 +290,7 @@ impl<R: Replicated + 'static> Watch<R> {
         self.place.reservation.track(self.told.len() + self.due.len())
     }
 
-    /// The event that a secret is worth on the newest state; `None` if the watcher knows it all.
+    /// Builds a secret's event from the latest state, or returns `None` if the watcher is already up to date.
     async fn tell(&mut self, due: Due) -> Result<Option<WatchEvent>, ApiError> {
         self.decisions = self.decisions.wrapping_add(1);
         if self.decisions.is_multiple_of(SECRETS_A_TURN) {
@@ -302,7 +301,7 @@ impl<R: Replicated + 'static> Watch<R> {
         let ctx = view_of(&self.pipeline, &self.caller, state.clone())?;
         must_list(&self.request, &ctx)?;
         let sight = see(&self.request, due.uid, &ctx);
-        // Large policies make a few decisions as expensive as a whole turn.
+        // With large policies, a few authorizations can use up a whole time slice.
         ctx.work.pause().await?;
         let (secret, is_readable) = match sight {
             Sight::Shown { secret, is_readable } => (secret, is_readable),
@@ -310,7 +309,7 @@ impl<R: Replicated + 'static> Watch<R> {
                 let was_known = self.told.remove(&due.uid).is_some() || due.may_be_known;
                 let gone = ctx.state().gone(due.uid).map(|gone| unseen(&gone.arn, gone.name.as_str()));
                 if was_known && gone.is_none() {
-                    // So many others are gone since that this one is forgotten.
+                    // So many secrets have been deleted since that the record of this deletion was pruned.
                     self.start_over();
                 }
                 return Ok(gone.filter(|_| was_known));
@@ -320,7 +319,7 @@ impl<R: Replicated + 'static> Watch<R> {
                 return Ok(was_known.then(|| unseen(&secret.arn, secret.name.as_str())));
             }
             Sight::Denied(secret) => {
-                // A caller that may list secrets may know the name of each.
+                // A caller that may list secrets may know all their names.
                 let may_know = due.may_be_known && due.is_news && self.request.has_prefix_of(&secret.name);
                 let was_told = self.told.remove(&due.uid).is_some();
                 // Only the start of the watch and the loss of access are recorded, not each later change.
@@ -350,7 +349,8 @@ impl<R: Replicated + 'static> Watch<R> {
         }))))
     }
 
-    /// Has everything told anew. A watcher that is interrupted meanwhile must not go on from an index of before.
+    /// Restarts the watch with a Reset. A watcher that is interrupted during the resync must not resume from an earlier
+    /// index.
     fn start_over(&mut self) {
         self.stage = Stage::Resets;
         self.known_through = None;
@@ -361,7 +361,7 @@ impl<R: Replicated + 'static> Watch<R> {
     }
 }
 
-/// Authenticates the caller, and finds the place where its watch begins.
+/// Authenticates the caller, registers the watcher and determines where the watch starts.
 async fn prepare<R: Replicated + 'static>(
     pipeline: &Arc<Pipeline<R>>,
     caller: &Caller,
@@ -382,7 +382,7 @@ async fn prepare<R: Replicated + 'static>(
     let name = history_name(&history, &ctx.principal);
     let earliest = history.since.max(history.forgotten_through);
     let is_good = |(index, of): &&(u64, Vec<u8>)| *of == name && (earliest..=ctx.index()).contains(index);
-    // The caller chooses the length of the history, so the watch does not keep it.
+    // The caller controls the length of the history ID, so the watch does not retain it.
     let after = request.after.take();
     let known_through = after.as_ref().filter(is_good).map(|(index, _)| *index);
     let is_lost = after.is_some() && known_through.is_none();
@@ -398,7 +398,7 @@ async fn prepare<R: Replicated + 'static>(
     Ok(Begun { request, place, begun_at: ctx.index(), history: name, stage, known_through })
 }
 
-/// Has the cluster remember changes from now on.
+/// Makes the cluster start tracking changes.
 async fn begin_history<R: Replicated>(pipeline: &Pipeline<R>, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let proposal = Proposal {
         id: ProposalId::new(ctx.index(), key_service::random()),
@@ -406,28 +406,28 @@ async fn begin_history<R: Replicated>(pipeline: &Pipeline<R>, ctx: &RequestConte
         decided_at: ctx.index(),
         command: Command::BeginHistory(BeginHistory { id: key_service::random() }),
     };
-    // The state will show whether it was carried out.
+    // The caller checks the state to see whether the command took effect.
     let proposed = pipeline.replicated.propose(proposal, ctx.deadline).await;
     proposed.map(drop).map_err(|_| ErrorCode::ServiceUnavailable.into())
 }
 
-/// The name of a history for one principal. Another one may see other secrets, and could not go on from the same index.
+/// Returns the history ID for one principal. Another principal may see other secrets, so it must not resume from the
+/// same index.
 fn history_name(history: &History, principal: &Principal) -> Vec<u8> {
     let mut hasher = DefaultHasher::new();
     share(principal).hash(&mut hasher);
     [&history.id[..], &hasher.finish().to_be_bytes()].concat()
 }
 
-/// Log index of the last change of a secret that the watcher wants to hear of. Changes before the history count as old
-/// as that.
+/// Returns the log index of the secret's last change that is relevant to the watcher. Changes that predate the history
+/// are dated at its start.
 fn changed_at(secret: &Secret, request: &WatchRequest, history: Option<&History>) -> u64 {
     let changed = if request.with_metadata { secret.changed_at } else { secret.value_changed_at };
     changed.max(history.map_or(0, |history| history.since))
 }
 
-/// Splits the names and ARNs of a request into those that the caller may describe and the others. A watcher that comes
-/// back may know the secrets of the others. It is told so whether or not there are such secrets, and learns nothing by
-/// it.
+/// Splits a request's names and ARNs into those that the caller may describe and those that it may not. A resuming
+/// watcher may still know the latter, so they are reported as gone whether or not they exist, which reveals nothing.
 async fn decide_targets<'r>(
     request: &'r WatchRequest,
     ctx: &RequestContext<'_>,
@@ -446,8 +446,8 @@ async fn decide_targets<'r>(
     Ok((allowed, denied))
 }
 
-/// Watched secrets that are gone since an index, as far as the caller may hear of them. `allowed` has the names and
-/// ARNs that the caller may describe.
+/// Returns the watched secrets deleted after `index` that the caller may know about. `allowed` holds the names and ARNs
+/// that the caller may describe.
 async fn gone_since(
     index: u64,
     request: &WatchRequest,
@@ -466,10 +466,10 @@ async fn gone_since(
     Ok(due)
 }
 
-/// Secrets in the order in which they are told. A watch that is interrupted between two changes with the same index must
-/// hear of both again.
+/// Sorts secrets into reporting order. Of several changes with the same index only the last keeps it, so that a watch
+/// interrupted between them receives them all again.
 fn in_order(mut due: Vec<Due>) -> VecDeque<Due> {
-    // A secret that is gone comes before the one that has taken its name.
+    // A deleted secret comes before the one that reuses its name.
     due.sort_unstable_by_key(|due| (due.index, due.is_there, due.uid));
     let next: Vec<u64> = due.iter().skip(1).map(|due| due.index).collect();
     for (due, next) in due.iter_mut().zip(next) {
@@ -484,11 +484,11 @@ fn unseen(arn: &SecretArn, name: &str) -> WatchEvent {
     WatchEvent::Gone(UnseenSecret { arn: Some(arn.clone()), name: Some(name.to_owned()) })
 }
 
-/// Reads the current value of a secret on one state, as GetSecretValue does and with a record of it. `None` if it cannot
-/// be read.
+/// Reads a secret's current value from the given state, authorized and audited as GetSecretValue. Returns `None` if the
+/// value cannot be read.
 ///
 /// # Errors
-/// ServiceUnavailable, also where the record cannot be written: no value leaves the node without one.
+/// ServiceUnavailable, including when the audit record cannot be written: no value leaves the node unaudited.
 async fn value_on<R: Replicated>(
     pipeline: &Pipeline<R>,
     caller: &Caller,
@@ -509,7 +509,7 @@ async fn value_on<R: Replicated>(
     }
 }
 
-/// Answers the log index of the state.
+/// Performs the read and returns the state's log index.
 async fn read_recorded<R: Replicated>(
     pipeline: &Pipeline<R>,
     caller: &Caller,

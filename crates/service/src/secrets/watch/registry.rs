@@ -1,11 +1,11 @@
-//! The watchers of a node, and the secrets that have changed since each of them last looked.
+//! A node's watchers, and for each the secrets that changed since it last checked.
 //!
-//! A watcher has no queue of events. It has a set of secrets to look at, so a slow one costs nothing, and it is told of
-//! a secret once, however often that has changed.
+//! A watcher has a set of marked (dirty) secrets instead of an event queue. A slow watcher therefore builds up no
+//! backlog, and gets one event per secret however often that secret changed.
 //!
 //! # Correctness
-//! Marks and the state that they lead to change together, under one lock. So a watcher that has looked at all its marks
-//! on that state knows everything up to the log index of the state.
+//! The marks and the state that they refer to change together, under one lock. A watcher that has processed all its
+//! marks against that state is therefore up to date through the state's log index.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,12 +23,12 @@ const MARKS_PER_CHARGE: usize = 64;
 /// Bytes of one mark in its set.
 const MARK_BYTES: usize = 16;
 
-/// Secrets that a watcher wants to hear of.
+/// The secrets that a watcher subscribes to.
 #[derive(Debug)]
 pub(super) enum Topic {
-    /// Secrets of a name, one after the other.
+    /// Any secret with this name, including one that is recreated.
     Name(SecretName),
-    /// Secrets whose names begin so.
+    /// Secrets whose names start with this prefix.
     Prefix(String),
 }
 
@@ -36,57 +36,57 @@ pub(super) enum Topic {
 pub(crate) struct Watchers(Mutex<Inner>);
 
 struct Inner {
-    /// The state that all marks lead to.
+    /// The state that all marks refer to.
     followed: Arc<Published>,
-    /// True while a task follows the state of the node. It ends with the last watcher.
+    /// Whether a task is following the node's state. It exits when the last watcher leaves.
     is_followed: bool,
     last_number: u64,
     watchers: BTreeMap<u64, Watcher>,
     topics: HashMap<Namespace, Topics>,
-    /// Number of watches by principal.
+    /// Number of watches per principal.
     shares: HashMap<String, usize>,
     capacity: Capacity,
     /// Number of read barriers that the followed state has passed.
     barriers: u64,
-    /// Log index of a barrier that this node has passed, and the followed state not yet.
+    /// Log index of a read barrier that this node has passed but the followed state has not yet reached.
     awaited: Option<u64>,
 }
 
 struct Watcher {
     marks: Marks,
     mark_bytes: MarkBytes,
-    /// [`Inner::barriers`] when it last looked.
+    /// The value of [`Inner::barriers`] when the watcher last took its marks.
     barriers: u64,
     wake: Arc<Notify>,
 }
 
-/// Watchers by what they want to hear of, in one account and region.
+/// Index of watchers by topic, for one account and region.
 #[derive(Default)]
 struct Topics {
     names: HashMap<SecretName, BTreeSet<u64>>,
     prefixes: HashMap<String, BTreeSet<u64>>,
-    /// Lengths of the prefixes, each with their number.
+    /// Number of prefixes of each length.
     lengths: BTreeMap<usize, usize>,
 }
 
-/// The secrets that a watcher has to look at.
+/// The secrets that a watcher must recheck.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Marks {
     /// Secrets that have changed.
     pub(super) secrets: BTreeSet<SecretUid>,
-    /// True if the watcher has to look at everything that it watches: access has changed, or too much has.
+    /// Whether the watcher must recheck everything, because permissions changed or there were too many changes.
     pub(super) all: bool,
 }
 
-/// Marks, and the state to look at them.
+/// A watcher's marks and the state that they refer to.
 pub(super) struct Taken {
     pub(super) state: Arc<Published>,
     pub(super) marks: Marks,
-    /// True if the state has passed a read barrier since the last time.
+    /// Whether the state has passed a read barrier since the marks were last taken.
     pub(super) is_confirmed: bool,
 }
 
-/// The place of one watcher, which it leaves when this is dropped.
+/// A watcher's registration. Dropping it unregisters the watcher.
 pub(super) struct Place {
     watchers: Arc<Watchers>,
     number: u64,
@@ -113,11 +113,11 @@ impl Default for Watchers {
 }
 
 impl Watchers {
-    /// Adds a watcher, which has everything to look at. `state` is the node's own. The answer says too whether the
-    /// caller has to have the state followed from now on. `bytes` is the memory that the watch holds for its request.
+    /// Registers a watcher with everything marked, and returns whether the caller must start the task that follows the
+    /// state. `state` is the node's local state, and `bytes` is the memory that the watch holds for its request.
     ///
     /// # Errors
-    /// Throttling for a principal with too many watches or too large ones, ServiceUnavailable for an account with too
+    /// Throttling if the principal's watches are too many or too large, and ServiceUnavailable if the account has too
     /// many.
     pub(super) fn join(
         self: &Arc<Self>,
@@ -148,13 +148,13 @@ impl Watchers {
         Ok((Place { watchers: self.clone(), number, topics, share, reservation, wake }, is_first))
     }
 
-    /// The state that marks lead to.
+    /// Returns the state that the marks refer to.
     pub(super) fn followed(&self) -> Arc<Published> {
         self.lock().followed.clone()
     }
 
-    /// Returns whether anybody watches. If not, nobody follows the state from now on, and the last one is dropped: it
-    /// would keep in memory whatever is replaced or deleted later.
+    /// Returns whether any watchers remain. If not, stops following and drops the followed state, which would otherwise
+    /// keep replaced and deleted data in memory.
     pub(super) fn are_there(&self) -> bool {
         let mut inner = self.lock();
         inner.is_followed = !inner.watchers.is_empty();
@@ -164,7 +164,7 @@ impl Watchers {
         inner.is_followed
     }
 
-    /// Goes on to a newer state, and marks what has changed up to it; `None` for too much.
+    /// Advances to a newer state and marks the secrets that changed. `None` marks everything.
     pub(super) fn mark(&self, state: Arc<Published>, changed: Option<&[Arc<Secret>]>) {
         let mut inner = self.lock();
         inner.followed = state;
@@ -175,12 +175,12 @@ impl Watchers {
         inner.confirm();
     }
 
-    /// Has every watcher look at everything again.
+    /// Makes every watcher recheck everything.
     pub(super) fn mark_all(&self) {
         self.lock().mark_all();
     }
 
-    /// Takes note of a read barrier that this node has passed at that log index.
+    /// Records that this node passed a read barrier at `index`.
     pub(super) fn confirm(&self, index: u64) {
         let mut inner = self.lock();
         inner.awaited = Some(index);
@@ -284,7 +284,7 @@ impl Topics {
         self.names.is_empty() && self.prefixes.is_empty()
     }
 
-    /// Watchers of a name; a watcher may come more than once.
+    /// Returns the watchers that match a name, possibly with duplicates.
     fn watchers_of(&self, name: &SecretName) -> impl Iterator<Item = &u64> {
         let text = name.as_str();
         let beginnings = self.lengths.keys().map_while(|length| text.get(..*length));
@@ -294,7 +294,7 @@ impl Topics {
 }
 
 impl Place {
-    /// The marks since the last time, and the state to look at them.
+    /// Takes the marks that accumulated since the last call, with the state that they refer to.
     pub(super) fn take(&self) -> Taken {
         let mut inner = self.watchers.lock();
         let (state, barriers) = (inner.followed.clone(), inner.barriers);
@@ -305,12 +305,12 @@ impl Place {
         Taken { state, marks: watcher.take_marks(), is_confirmed }
     }
 
-    /// The state that marks lead to.
+    /// Returns the state that the marks refer to.
     pub(super) fn followed(&self) -> Arc<Published> {
         self.watchers.followed()
     }
 
-    /// Waits until there is a mark or a confirmation.
+    /// Waits for a new mark or a read barrier confirmation.
     pub(super) async fn woken(&self) {
         self.wake.notified().await;
     }
@@ -337,13 +337,13 @@ impl Drop for Place {
     }
 }
 
-/// The state that is followed while nobody watches.
+/// Returns the placeholder state used while there are no watchers.
 fn nothing() -> Arc<Published> {
     Arc::new(Published::new(State::default(), 0))
 }
 
-/// The name under which the watches of a principal are counted. A caller that may assume a role chooses the names of its
-/// sessions.
+/// Returns the key under which a principal's watches are counted. Sessions count toward their role, because callers
+/// choose their own session names.
 pub(crate) fn share(principal: &Principal) -> String {
     match principal {
         Principal::Session(session) => session.role.as_str().to_owned(),

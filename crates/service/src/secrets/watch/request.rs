@@ -1,4 +1,4 @@
-//! The request of a watcher, parsed.
+//! Parsing and matching of watch requests.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::secrets::name_bounds;
 use crate::secrets::validate::DescribeSecretRequest;
 
 const NOTHING: &str = "A watch needs a secret ID or a name prefix. An empty prefix stands for all secrets.";
-/// Secrets that are looked up before others on the runtime have their turn.
+/// Number of secrets to look up before yielding to the runtime.
 pub(super) const SECRETS_A_TURN: usize = 1_000;
 /// Bytes that every watch holds, including its first marks.
 const WATCH_OVERHEAD_BYTES: usize = 2 << 10;
@@ -24,23 +24,21 @@ const ENTRY_OVERHEAD_BYTES: usize = 512;
 /// Copies that a watch can hold of a name, ARN or prefix.
 const ENTRY_COPIES: usize = 3;
 
-/// The secrets that a watcher wants to be told of, and how.
+/// The secrets to watch, and what to report about them.
 #[derive(Debug)]
 pub(super) struct WatchRequest {
-    /// Secrets that were named, each as a request of its own.
+    /// The secrets given by name or ARN, each as a separate request.
     pub(super) targets: Vec<DescribeSecretRequest>,
     names: BTreeSet<SecretName>,
     arns: BTreeSet<SecretArn>,
     pub(super) prefixes: Vec<String>,
-    /// Place where an earlier watch has ended: its index and its history.
+    /// Where an earlier watch stopped: its index and history ID.
     pub(super) after: Option<(u64, Vec<u8>)>,
     pub(super) with_values: bool,
     pub(super) with_metadata: bool,
 }
 
 impl WatchRequest {
-    /// # Errors
-    /// Validation.
     pub(super) fn parse(input: WatchSecretsInput, namespace: &Namespace) -> Result<Self, ApiError> {
         let mut constraints = Constraints::default();
         constraints.members("secretIds", Some(input.secret_ids.len()), 0..=limits::WATCHED_IDS);
@@ -95,7 +93,7 @@ impl WatchRequest {
         self.names.contains(&secret.name) || self.arns.contains(&secret.arn)
     }
 
-    /// The topics that lead to the secrets, and may lead to others too.
+    /// Returns topics that match the watched secrets, and possibly others.
     pub(super) fn topics(&self, namespace: &Namespace) -> Vec<(Namespace, Topic)> {
         let names = self.names.iter().map(|name| (namespace.clone(), Topic::Name(name.clone())));
         let arns = self.arns.iter().filter_map(|arn| Some((arn.namespace()?, Topic::Name(name_of(arn)?))));
@@ -108,12 +106,12 @@ impl WatchRequest {
         self.is_for_parts(&secret.namespace, &secret.name, &secret.arn, home)
     }
 
-    /// Returns whether a secret was watched that is gone.
+    /// Returns whether a deleted secret was watched.
     pub(super) fn was_for(&self, gone: &GoneSecret, home: &Namespace) -> bool {
         self.is_for_parts(&gone.namespace, &gone.name, &gone.arn, home)
     }
 
-    /// Returns whether a name at home has one of the prefixes.
+    /// Returns whether a name in the caller's namespace matches one of the prefixes.
     pub(super) fn has_prefix_of(&self, name: &SecretName) -> bool {
         self.prefixes.iter().any(|prefix| name.as_str().starts_with(prefix))
     }
@@ -122,10 +120,10 @@ impl WatchRequest {
         self.arns.contains(arn) || namespace == home && (self.names.contains(name) || self.has_prefix_of(name))
     }
 
-    /// All watched secrets that are there on one state. They are charged to `reservation` as they are found.
+    /// Returns all watched secrets that exist in the request's state, charging them to `reservation` as they are found.
     ///
     /// # Errors
-    /// Those of [`Reservation::track`].
+    /// See [`Reservation::track`].
     pub(super) async fn find(
         &self,
         ctx: &RequestContext<'_>,
@@ -153,7 +151,7 @@ fn uid_of(secret: &Arc<Secret>) -> SecretUid {
     secret.uid
 }
 
-/// The name of the secret with that ARN.
+/// Extracts the secret's name from an ARN.
 fn name_of(arn: &SecretArn) -> Option<SecretName> {
     let (_, tail) = arn.as_str().split_once(":secret:")?;
     let (name, _) = tail.rsplit_once('-')?;

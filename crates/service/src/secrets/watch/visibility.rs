@@ -1,4 +1,4 @@
-//! The view of a watcher: one state, as far as the caller may see it.
+//! Authorization of watches: what a watcher may see in a given state.
 
 use std::sync::Arc;
 
@@ -16,27 +16,27 @@ use crate::secrets::{has_same_keys, key_of_current, may_have_value_used};
 
 const SEALED: &str = "The node is sealed.";
 
-/// A secret as its watcher may see it.
+/// What a watcher may see of a secret.
 pub(super) enum Sight {
-    /// There is no such secret.
+    /// The secret does not exist.
     Missing,
     /// The watcher may not describe it.
     Denied(Arc<Secret>),
-    /// The secret waits for its deletion, so to its watcher it is gone.
+    /// The secret is scheduled for deletion, so it is reported as gone.
     Scheduled(Arc<Secret>),
-    /// The secret is there.
+    /// The secret exists and is visible.
     Shown {
         secret: Arc<Secret>,
-        /// True if the watcher may read its current value.
+        /// Whether the watcher may read its current value.
         is_readable: bool,
     },
 }
 
-/// The caller of a watch on a state. It is authenticated anew each time: its session, its key or its certificate may
-/// have ended.
+/// Builds the watcher's request context for a state. The caller is authenticated again each time, because its session,
+/// access key or certificate may have expired or been revoked.
 ///
 /// # Errors
-/// Errors of authentication; ServiceUnavailable on a node that is being sealed.
+/// Authentication errors, or ServiceUnavailable if the node is being sealed.
 pub(super) fn view_of<'a, R: Replicated>(
     pipeline: &'a Pipeline<R>,
     caller: &'a Caller,
@@ -54,10 +54,7 @@ pub(super) fn view_of<'a, R: Replicated>(
     Ok(ctx)
 }
 
-/// Refuses prefixes to a caller that may not list secrets.
-///
-/// # Errors
-/// AccessDenied.
+/// Fails with AccessDenied if the request has prefixes and the caller may not list secrets.
 pub(super) fn must_list(request: &WatchRequest, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     if request.prefixes.is_empty() {
         return Ok(());
@@ -65,14 +62,14 @@ pub(super) fn must_list(request: &WatchRequest, ctx: &RequestContext<'_>) -> Res
     must_be_allowed(ctx, Action::ListSecrets, &Object::Any, None).map(drop)
 }
 
-/// Returns whether the caller may describe a secret that it has named. It is decided before any look whether there is
-/// one.
+/// Returns whether the caller may describe a secret that it named. This is decided before checking whether the secret
+/// exists.
 pub(super) fn may_describe(target: &DescribeSecretRequest, ctx: &RequestContext<'_>) -> bool {
     let abroad = ctx.abroad(Action::DescribeSecret, target);
     authorize(abroad.as_ref().unwrap_or(ctx), Action::DescribeSecret, target, &mut None).is_ok()
 }
 
-/// Looks at a secret as its watcher.
+/// Determines what the watcher may see of a secret.
 pub(super) fn see(request: &WatchRequest, uid: SecretUid, ctx: &RequestContext<'_>) -> Sight {
     let Some(secret) = ctx.state().secret(uid).filter(|secret| request.is_for(secret, &ctx.namespace)).cloned() else {
         return Sight::Missing;
@@ -80,7 +77,7 @@ pub(super) fn see(request: &WatchRequest, uid: SecretUid, ctx: &RequestContext<'
     let target = DescribeSecretRequest { secret: target(&secret.arn) };
     let abroad = ctx.abroad(Action::DescribeSecret, &target);
     let here = abroad.as_ref().unwrap_or(ctx);
-    // Another account's secret that does not let the caller in is not found at home.
+    // If another account's secret denies the caller, the lookup runs in the caller's own account and finds nothing.
     let is_allowed = authorize(here, Action::DescribeSecret, &target, &mut None).is_ok();
     if !is_allowed || here.secret(&target.secret).is_err() {
         return Sight::Denied(secret);
@@ -102,14 +99,14 @@ fn may_read(secret: &Arc<Secret>, ctx: &RequestContext<'_>) -> bool {
     may_have_value_used(Action::GetSecretValue, &request, Some(secret.as_ref()), here).is_ok()
 }
 
-/// Returns whether nothing has changed since a log index that decides on what the watcher may see of a secret.
+/// Returns whether everything that determines the watcher's access to a secret is unchanged since a log index.
 pub(super) fn has_same_access(secret: &Arc<Secret>, ctx: &RequestContext<'_>, since: u64) -> bool {
     has_same_principal(&ctx.principal, ctx, since)
         && ctx.state().access_unchanged_since(secret, &ctx.principal, since)
         && has_same_keys(secret, ctx.state(), since)
 }
 
-/// Returns whether a grant may let somebody read a secret's current value.
+/// Returns whether a KMS grant could allow reading the secret's current value.
 pub(super) fn may_have_grant(secret: &Secret, ctx: &RequestContext<'_>) -> bool {
     key_of_current(secret, ctx.state()).is_some_and(|key| ctx.state().grant_count(&key.id) > 0)
 }

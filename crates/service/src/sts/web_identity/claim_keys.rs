@@ -34,7 +34,8 @@ pub(crate) enum Claim {
 pub(crate) struct ClaimKeys(BTreeMap<String, Entry>);
 
 struct Entry {
-    /// The path in the token, to tell a repeated list element from another claim with the same flattened name.
+    /// The path in the token, which distinguishes a repeated list element from another claim with the same flattened
+    /// name.
     path: Vec<String>,
     claim: Claim,
 }
@@ -132,7 +133,8 @@ fn decimal(number: &Number) -> Option<String> {
 /// Parses the payload of a token.
 ///
 /// # Errors
-/// InvalidIdentityToken if an object repeats a name, as RFC 7519 permits: parsers disagree on its value.
+/// InvalidIdentityToken if an object repeats a name. RFC 7519 allows rejecting these, and parsers disagree on which
+/// value wins.
 pub(super) fn parse_payload(payload: &[u8]) -> Result<Map<String, Value>, ApiError> {
     match serde_json::from_slice(payload) {
         Ok(Unique(Value::Object(claims))) => Ok(claims),

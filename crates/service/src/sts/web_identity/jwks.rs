@@ -1,7 +1,7 @@
-//! The keys of an identity provider: a JWKS, RFC 7517.
+//! An identity provider's signing keys, as a JWKS (RFC 7517).
 //!
-//! A key says itself which algorithms it is good for, so a token cannot choose another one, such as none at all, or a
-//! MAC under a public key.
+//! Each key determines its own allowed algorithms. This prevents algorithm confusion: a token cannot select `none`, or
+//! a MAC keyed with a public key.
 
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ECDSA_P521_SHA512_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256,
@@ -12,14 +12,14 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Deserialize;
 use types::limits;
 
-/// The keys that can have signed a token.
+/// The keys that may sign a token.
 #[derive(Debug)]
 pub(crate) struct Keys(Vec<Key>);
 
 #[derive(Debug)]
 struct Key {
     id: Option<String>,
-    /// The algorithm that the provider names for the key, or else every algorithm that fits its type.
+    /// The algorithm that the provider declares for the key, or else all algorithms for its key type.
     algorithms: Vec<Algorithm>,
     material: Material,
 }
@@ -30,7 +30,7 @@ enum Material {
         modulus: Vec<u8>,
         exponent: Vec<u8>,
     },
-    /// An uncompressed point, or a key of Ed25519.
+    /// An uncompressed elliptic-curve point, or an Ed25519 public key.
     Curve(Vec<u8>),
 }
 
@@ -46,7 +46,7 @@ pub(super) enum Algorithm {
 }
 
 impl Algorithm {
-    /// The algorithm of that name in a header; there is no other.
+    /// Parses an `alg` value. Returns `None` for unsupported algorithms.
     pub(super) fn named(name: &str) -> Option<Self> {
         Some(match name {
             "RS256" => Self::Rs256,
@@ -61,7 +61,7 @@ impl Algorithm {
     }
 }
 
-/// The members of a key that count.
+/// The JWK fields that we use.
 #[derive(Deserialize)]
 struct Jwk {
     kty: Option<String>,
@@ -86,10 +86,10 @@ struct Jwks {
 }
 
 impl Keys {
-    /// Reads a JWKS. Keys that sign nothing we know are passed over.
+    /// Parses a JWKS, skipping keys that are unsupported or not meant for signing.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// A description of the problem.
     pub(crate) fn parse(text: &[u8]) -> Result<Self, &'static str> {
         if text.len() > limits::IDENTITY_DOCUMENT_BYTES {
             return Err("The keys are too long.");
@@ -118,12 +118,12 @@ impl Keys {
         Ok(())
     }
 
-    /// Returns whether there is a key of that id. Without an id, the answer is yes if there is exactly one key.
+    /// Returns whether a key with this ID exists. Without an ID, returns whether there is exactly one key.
     pub(super) fn has(&self, id: Option<&str>) -> bool {
         self.of(id).is_some()
     }
 
-    /// Returns whether the key of that id has signed the message by that algorithm.
+    /// Verifies a signature with the given key, provided that the key allows `algorithm`.
     pub(super) fn verify(&self, id: Option<&str>, algorithm: Algorithm, message: &[u8], signature: &[u8]) -> bool {
         let key = self.of(id).filter(|key| key.algorithms.contains(&algorithm));
         key.is_some_and(|key| key.material.verify(algorithm, message, signature))
@@ -144,7 +144,7 @@ impl Key {
             return None;
         }
         let bytes = |text: &Option<String>| URL_SAFE_NO_PAD.decode(text.as_deref()?).ok();
-        // Some libraries write a zero in front: RFC 7518, 6.3.1.1.
+        // Some libraries add a leading zero byte; see RFC 7518, section 6.3.1.1.
         let number = |text: &Option<String>| {
             let bytes = bytes(text)?;
             let first = bytes.iter().position(|byte| *byte != 0)?;

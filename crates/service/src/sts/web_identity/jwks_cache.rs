@@ -1,8 +1,8 @@
-//! The keys of identity providers, as the configuration gave them or as they were fetched.
+//! Cache of identity providers' signing keys, whether configured statically or fetched.
 //!
-//! Anybody can send a token, and a token makes this node fetch the keys of its provider. So a provider is asked once at
-//! a time, and then not for a while, whatever keys tokens name. Known keys are given at once, however long the provider
-//! takes.
+//! Anyone can send a token, and a token can trigger a fetch of its provider's keys. Fetches are therefore limited to
+//! one at a time per provider, with a cooldown in between, whatever key IDs the tokens name. Cached keys are returned
+//! immediately, however slow the provider is.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -22,48 +22,48 @@ use super::jwks::Keys;
 use super::token_review::{ApiServer, Reviews};
 use crate::pipeline::egress::{LOOK_UP_TIMEOUT, Nodes, Reach};
 
-/// Providers that are remembered, of all accounts.
+/// The maximum number of cached providers, across all accounts.
 const PROVIDERS: usize = 1_024;
-/// Requests that wait for one provider. Others queue for [`QUEUE_TIME`].
+/// The maximum number of requests waiting for one provider. Further requests queue for up to [`QUEUE_TIME`].
 const WAITING: usize = 64;
-/// Time that a request queues for a place at its provider, so that a burst is served. After that, it is told that the
-/// provider has given no answer yet.
+/// How long a request queues for a provider's wait slot, which absorbs bursts. After that, it fails as if the provider
+/// were unreachable.
 const QUEUE_TIME: Duration = Duration::from_secs(1);
-/// Requests that wait or queue for all providers together. Otherwise an account with many providers could fill the node
-/// with waiting requests. Others are refused at once.
+/// The maximum number of requests waiting or queued across all providers, so that an account with many providers cannot
+/// fill the node with waiting requests. Further requests are rejected immediately.
 const ALL_WAITING: usize = 256;
 /// The share of [`ALL_WAITING`] that the providers of one account may use.
 const ACCOUNT_SHARE_PERCENT: u8 = 75;
-/// The longest time that asking takes: the issuer tells where its keys are, and then there are the keys.
+/// The maximum duration of a key fetch, which takes two requests: the discovery document, then the JWKS.
 const LONGEST: Duration = LOOK_UP_TIMEOUT.saturating_add(limits::IDENTITY_PROVIDER_TIMEOUT.saturating_mul(2));
 
-/// The place of one request among [`ALL_WAITING`]. It is taken when the request first waits, and it counts for every
-/// provider that the request waits for.
+/// One request's slot within [`ALL_WAITING`]. It is acquired when the request first waits, and covers every provider
+/// that the request waits for.
 pub(crate) type Seat = OnceCell<Permit<AccountId>>;
 
-/// The identity providers of all accounts, as far as this node knows them.
+/// This node's cached state for the identity providers of all accounts.
 pub(crate) struct IdentityProviders {
-    /// By the number of the provider.
+    /// Keyed by provider UID.
     providers: Mutex<HashMap<u64, Arc<Provider>>>,
     waiting: FairPool<AccountId>,
     reach: OnceLock<Arc<Reach>>,
-    /// Opens the credentials for API servers.
+    /// Decrypts the credentials for Kubernetes API servers.
     pub(super) barrier: Arc<Barrier>,
     pub(super) reviews: Reviews,
 }
 
 pub(super) struct Provider {
     known: Mutex<Known>,
-    /// Wakes the requests that wait for the provider's answer.
+    /// Wakes waiters when a fetch completes.
     answered: Notify,
     waiting: Semaphore,
-    /// Time when the log last said that the provider's tokens cannot be reviewed.
+    /// When a token review failure was last logged for this provider.
     complained: Mutex<Option<Instant>>,
 }
 
 #[derive(Default)]
 struct Known {
-    /// The log index of the provider's change that they are of.
+    /// The log index of the provider configuration that these keys belong to.
     changed_at: u64,
     keys: Option<Arc<Keys>>,
     fetched: Option<Instant>,
@@ -84,12 +84,13 @@ impl IdentityProviders {
         Self { providers, waiting, reach: OnceLock::new(), barrier, reviews: Reviews::default() }
     }
 
-    /// Says which servers of providers may be called. Only the first call counts.
+    /// Sets the egress policy for calls to providers. Only the first call has any effect.
     pub(crate) fn limit(&self, reach: Reach) {
         _ = self.reach.set(Arc::new(reach));
     }
 
-    /// The keys of a provider, with that of the id if it has one. `may_be_here` says whether it may be on this machine.
+    /// Returns a provider's keys, fetching them if they are stale or lack the ID `key`. `may_be_here` allows the
+    /// provider to be on this machine.
     ///
     /// # Errors
     /// IdentityProviderUnreachable.
@@ -101,7 +102,7 @@ impl IdentityProviders {
         seat: &Seat,
     ) -> Result<Arc<Keys>, ApiError> {
         let place = self.place(provider.uid);
-        // The request sees every answer from now on.
+        // Subscribe first, so that no completed fetch is missed.
         let answered = place.answered.notified();
         let asks = {
             let mut known = place.known();
@@ -138,7 +139,7 @@ impl IdentityProviders {
             return Ok(keys);
         }
         let _waits = self.wait(&place, provider.account, seat).await.ok_or_else(unreachable)?;
-        // A request that hears no answer takes the keys that are there.
+        // On timeout, fall back to the cached keys.
         _ = timeout(LONGEST, answered).await;
         place.known().keys.clone().ok_or_else(unreachable)
     }
@@ -147,7 +148,7 @@ impl IdentityProviders {
         self.reach.get_or_init(Arc::default).clone()
     }
 
-    /// Lets a request wait for a provider; `None` if too many do.
+    /// Acquires a permit to wait for a provider. Returns `None` if there are too many waiters.
     pub(super) async fn wait<'a>(
         &self,
         place: &'a Provider,
@@ -179,7 +180,8 @@ impl Provider {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether the log has said nothing about the provider's API server for so long, and notes that it does now.
+    /// Rate-limits log messages about the provider's API server. Returns `true`, and restarts the interval, if nothing
+    /// was logged within `pause`.
     pub(super) fn may_complain(&self, pause: Duration) -> bool {
         let mut complained = self.complained.lock().unwrap_or_else(PoisonError::into_inner);
         let may = complained.is_none_or(|at| at.elapsed() >= pause);
@@ -196,7 +198,7 @@ impl Provider {
             known.is_answered = true;
             match keys {
                 Ok(keys) => (known.keys, known.fetched) = (Some(Arc::new(keys)), Some(Instant::now())),
-                // Good keys stay good: a provider that is down must not take its users along.
+                // Keep the cached keys, so that a provider outage does not lock out its users.
                 Err(error) => {
                     let url = &*provider.facts.url;
                     tracing::warn!(provider = url, error, "the keys of an identity provider cannot be fetched");
@@ -212,18 +214,18 @@ fn unreachable() -> ApiError {
     ApiError::new(ErrorCode::IdentityProviderUnreachable, "The keys of the identity provider cannot be had now.")
 }
 
-/// The document in which an issuer names the address of its keys.
+/// The OpenID Connect discovery document, which holds the URL of the issuer's keys.
 #[derive(Deserialize)]
 struct Discovery {
     issuer: String,
     jwks_uri: String,
 }
 
-/// Calls to the servers of one provider.
+/// An HTTP client for one provider's servers.
 pub(super) struct Calls<'a> {
     reach: &'a Reach,
     nodes: Nodes,
-    /// True if the servers may be on this machine.
+    /// Whether the servers may be on this machine.
     may_be_here: bool,
 }
 
@@ -232,7 +234,7 @@ impl<'a> Calls<'a> {
         Self { reach, nodes: reach.nodes().await, may_be_here }
     }
 
-    /// Makes a call within the bounds that all of them have.
+    /// Sends a request, subject to the egress policy.
     pub(super) async fn make(&self, asked: Asked<'_>) -> Result<Vec<u8>, FetchError> {
         let may_reach =
             |host: &str, address: SocketAddr| self.reach.allows(host, address, &self.nodes, self.may_be_here);
@@ -240,13 +242,13 @@ impl<'a> Calls<'a> {
     }
 }
 
-/// A request for what stands at an address, without a credential.
+/// Builds an unauthenticated GET request.
 pub(super) fn asked<'a>(address: &'a str, trust: Trust<'a>) -> Asked<'a> {
     let (most, limit) = (limits::IDENTITY_DOCUMENT_BYTES, limits::IDENTITY_PROVIDER_TIMEOUT);
     Asked { address, trust, bearer: None, message: None, most, limit }
 }
 
-/// A failed call with its cause, for the log.
+/// Formats a fetch error and its cause for the log.
 pub(super) fn told(error: &FetchError) -> String {
     let cause = std::error::Error::source(error);
     cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
@@ -261,7 +263,7 @@ async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &Calls<'_>) ->
     let get = async |address: &str| calls.make(asked(address, trust)).await.map_err(|error| told(&error));
     let text = match (&facts.keys_url, &provider.review) {
         (Some(url), _) => get(url).await?,
-        // The server tells its keys to every service account, and mostly to nobody else.
+        // The API server serves its keys to any service account, but usually not to anonymous clients.
         (None, Some(_)) => ApiServer::open(provider, barrier)?.keys(calls).await?,
         (None, None) => {
             let issuer = facts.token_issuer();
@@ -289,7 +291,7 @@ mod tests {
         IdentityProviders::new(Arc::new(Barrier::ephemeral(ClusterId([1; 16]))))
     }
 
-    /// A provider that takes connections and says nothing.
+    /// Starts a provider that accepts connections but never responds.
     async fn silent() -> (TcpListener, OidcProvider) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url: Arc<str> = format!("https://localhost:{}", listener.local_addr().unwrap().port()).into();
@@ -344,7 +346,7 @@ mod tests {
         }
         assert_eq!(wait().await.unwrap().unwrap_err().code, ErrorCode::IdentityProviderUnreachable);
         assert!(waiting.iter().all(|one| !one.is_finished()));
-        // An answer wakes them all.
+        // A completed fetch wakes all waiters.
         keys.place(1).answered.notify_waiters();
         for one in waiting {
             assert_eq!(one.await.unwrap().unwrap_err().code, ErrorCode::IdentityProviderUnreachable);
@@ -356,7 +358,7 @@ mod tests {
         let keys = providers();
         let (place, seat) = (keys.place(1), Seat::new());
         let all = place.waiting.acquire_many(WAITING.try_into().unwrap()).await.unwrap();
-        // The request finds no place at first.
+        // No slot is free at first.
         let (waits, ()) = tokio::join!(keys.wait(&place, other_account(), &seat), async { drop(all) });
         assert!(waits.is_some());
     }

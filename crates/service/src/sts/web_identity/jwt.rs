@@ -1,4 +1,4 @@
-//! The token of an identity provider: a JWT, RFC 7519, signed and in its compact form.
+//! Web identity tokens: signed JWTs (RFC 7519) in compact serialization.
 
 use std::sync::{Arc, OnceLock};
 
@@ -12,15 +12,15 @@ use super::claim_keys::{ClaimKeys, parse_payload};
 use super::jwks::{Algorithm, Keys};
 use super::session_claims::SessionClaims;
 
-/// Greatest error of a provider's clock.
+/// Allowed clock skew between a provider and this node.
 const LEEWAY_SECS: f64 = 60.0;
-/// Time by which a token may come too early: some providers date it from its arrival.
+/// How far in the future `nbf` may be. Some providers set it to the token's expected arrival time.
 const EARLY_SECS: f64 = 300.0;
-/// Characters of a text that is told again in an error.
+/// The maximum length of token text quoted in an error.
 const ECHOED_CHARS: usize = 255;
 
 const NO_JWT: &str = "The ID Token provided is not a valid JWT. (You may see this error if you sent an Access Token)";
-/// The refusal of a token that none of the provider's keys has signed.
+/// The error for a token that matches none of the provider's keys.
 pub(super) const NO_KEY: &str = "Couldn't retrieve verification key from your identity provider,  please reference \
                       AssumeRoleWithWebIdentity documentation for requirements";
 
@@ -28,11 +28,11 @@ pub(super) const NO_KEY: &str = "Couldn't retrieve verification key from your id
 struct Header {
     alg: String,
     kid: Option<String>,
-    /// Extensions that must be understood; none is.
+    /// Critical extensions. None is supported.
     crit: Option<IgnoredAny>,
 }
 
-/// One text or several.
+/// A string or an array of strings.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum Texts {
@@ -59,7 +59,7 @@ struct Body {
     iat: Option<f64>,
 }
 
-/// A token whose form is right, and whose signature has not been checked yet.
+/// A well-formed token whose signature has not been verified yet.
 pub(crate) struct Token<'t> {
     header: Header,
     body: Body,
@@ -76,17 +76,17 @@ pub(crate) struct TokenClaims {
     pub(crate) session: SessionClaims,
 }
 
-/// The claims that a provider vouches for.
+/// The subject and audience of a verified token.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Vouched {
     pub(crate) subject: String,
-    /// The first one of the token that is the provider's too.
+    /// The token's first audience that is one of the provider's client IDs.
     pub(crate) audience: String,
 }
 
 impl<'t> Token<'t> {
-    /// Reads a token. White space around it does not count: many clients read it from a file that ends with a line
-    /// feed.
+    /// Parses a token. Surrounding whitespace is ignored, because many clients read the token from a file that ends
+    /// with a newline.
     ///
     /// # Errors
     /// InvalidIdentityToken.
@@ -113,22 +113,22 @@ impl<'t> Token<'t> {
         })
     }
 
-    /// The issuer that the token claims.
+    /// Returns the unverified issuer.
     pub(crate) fn issuer(&self) -> &str {
         &self.body.iss
     }
 
-    /// The identity that the token claims, before it is proven.
+    /// Returns the unverified subject.
     pub(crate) fn claimed_subject(&self) -> Option<&str> {
         self.body.sub.as_deref()
     }
 
-    /// The key that it names.
+    /// Returns the key ID from the header.
     pub(crate) fn key(&self) -> Option<&str> {
         self.header.kid.as_deref()
     }
 
-    /// Holds the token against the keys and the audiences of its provider, and against the clock.
+    /// Verifies the token's signature, audience and validity period.
     ///
     /// # Errors
     /// InvalidIdentityToken, ExpiredIdentityToken, IdentityProviderRejectedClaim.
@@ -147,7 +147,7 @@ impl<'t> Token<'t> {
         let audience = audience.ok_or_else(|| invalid("Incorrect token audience"))?;
 
         let now = seconds(now);
-        // A token that never ends would be a password that cannot be changed.
+        // A token that never expires would be a password that cannot be changed.
         let ends = body.exp.ok_or_else(|| missing("exp"))?;
         if now >= ends + LEEWAY_SECS {
             let text =
@@ -185,7 +185,7 @@ pub(super) fn invalid(text: impl Into<std::borrow::Cow<'static, str>>) -> ApiErr
     ApiError::new(ErrorCode::InvalidIdentityToken, text)
 }
 
-/// The refusal of an issuer that the account does not know.
+/// Builds the error for an issuer that is not registered in the account.
 pub(super) fn no_provider(issuer: &str) -> ApiError {
     invalid(format!("No OpenIDConnect provider found in your account for {}", echoed(issuer, "the issuer")))
 }

@@ -1,11 +1,10 @@
-//! Roles for subjects that an identity provider vouches for: pods of Kubernetes with the tokens of their service
-//! accounts, and every other client with a signed token of OpenID Connect. They have no credentials of this cluster
-//! before.
+//! AssumeRoleWithWebIdentity: role sessions for Kubernetes pods with service account tokens, and for any other client
+//! with a signed OpenID Connect token. These callers need no existing credentials for this cluster.
 //!
-//! The issuer that a token names may have several providers in an account, because clusters of Kubernetes have one
-//! default issuer. Each cluster signs with keys of its own, and policies know its provider by a URL of its own. A session
-//! begins if a provider vouches for the token and the role trusts that very provider. So no cluster can take the place
-//! of another, and one that is down or tells wrong keys is in nobody's way.
+//! One issuer may map to several providers in an account, because Kubernetes clusters share a default issuer. Each
+//! Kubernetes cluster signs with its own keys, and policies identify its provider by a distinct URL. A session is
+//! issued if a provider verifies the token and the role trusts that same provider. So no cluster can impersonate
+//! another, and one that is down or serves wrong keys does not affect the others.
 
 mod claim_keys;
 mod jwks;
@@ -16,9 +15,8 @@ mod session_claims;
 mod tests;
 mod token_review;
 impl Service {
-    /// Limits the places from which this node fetches the keys of identity providers to `sources`, none of which is the
-    /// cluster itself: `ports` are those of this node that are not in its membership. It is called once, before any
-    /// request.
+    /// Restricts identity provider key fetches to `sources`, always excluding the cluster itself. `ports` are this
+    /// node's ports that are not in its membership entry. Call this once, before serving requests.
     pub fn fetch_keys_from(&self, sources: Destinations, ports: Vec<u16>) {
         self.pipeline.extension::<IdentityProviders>().limit(self.reach(sources, ports));
     }
@@ -70,7 +68,7 @@ pub(crate) struct WebIdentity<'a> {
 }
 
 impl<R: Replicated> Pipeline<R> {
-    /// AssumeRoleWithWebIdentity: the one operation whose caller is not known. The proof is in the request.
+    /// Handles AssumeRoleWithWebIdentity, whose caller is unauthenticated: the token in the request is the credential.
     pub(crate) async fn assume_role_with_web_identity(
         &self,
         caller: &Caller,
@@ -94,7 +92,8 @@ impl<R: Replicated> Pipeline<R> {
         let _turn = self.enter(caller)?;
         let request = assume_role_with_web_identity(input)?;
         let token = Token::parse(request.token.expose_secret()).map_err(|error| self.nameless(caller.peer, error))?;
-        // Many pods come from one address: only those that fail are slowed, before anything is looked up or verified.
+        // Many pods share one address, so throttle only the claimed identities that keep failing, before any lookup or
+        // verification.
         let claimed = (&request.role_arn, token.issuer(), token.claimed_subject());
         let claim = self.throttle.enter_claim(caller, &claimed)?;
         let result = self.assume_vouched(caller, &request, token, record).await;
@@ -106,7 +105,7 @@ impl<R: Replicated> Pipeline<R> {
         result
     }
 
-    /// Begins the session, if a provider vouches for the token and the role lets its subject in.
+    /// Issues the session if a provider verifies the token and the role trusts its subject.
     async fn assume_vouched(
         &self,
         caller: &Caller,
@@ -114,7 +113,8 @@ impl<R: Replicated> Pipeline<R> {
         token: Token<'_>,
         record: &mut OpenRecord<'_>,
     ) -> Result<Answer<AssumeRoleWithWebIdentityOutput>, ApiError> {
-        // Providers are looked up first, since their keys may have to be fetched; what counts is the state after that.
+        // Look up providers first, because their keys may have to be fetched. Authorization uses a newer state, read
+        // afterwards.
         let before = self.replicated.read_barrier(deadline(caller)).await.map_err(crate::pipeline::no_quorum)?;
         must_be_bound(&caller.credential, &before.state)
             .inspect_err(|_| self.authenticator.tell_unbound(caller, &before.state))?;
@@ -139,7 +139,8 @@ impl<R: Replicated> Pipeline<R> {
         Err(refusal.unwrap_or_else(|| no_provider(token.issuer())))
     }
 
-    /// Has a provider vouch for a token: by its keys, and by its API server if that reviews the tokens.
+    /// Verifies a token against one provider: with its keys, and with its Kubernetes API server if token review is
+    /// enabled.
     async fn vouch(
         &self,
         provider: Arc<OidcProvider>,
@@ -156,7 +157,7 @@ impl<R: Replicated> Pipeline<R> {
         Ok((provider, vouched))
     }
 
-    /// Begins the session of a subject that a provider has vouched for, if the role lets it in.
+    /// Issues a session for a verified subject, if the role trusts it.
     async fn begin_vouched(
         &self,
         caller: &Caller,
@@ -231,15 +232,15 @@ impl<R: Replicated> Pipeline<R> {
     }
 }
 
-/// The providers whose tokens name that issuer, in the account of a role.
+/// Returns the providers for `issuer` in the role's account.
 fn providers(state: &State, role_arn: &str, issuer: &str) -> impl Iterator<Item = Arc<OidcProvider>> {
     let account = role_arn.strip_prefix("arn:aws:iam::").and_then(|rest| rest.split(':').next()?.parse().ok());
     let of_account = account.into_iter().flat_map(|account: AccountId| state.oidc_providers(account));
     of_account.filter(move |known| known.facts.token_issuer() == issuer).cloned()
 }
 
-/// The rank of a refusal among those of several providers. A provider without the token's key says the least, and one
-/// that gives no answer says less than one that has verified the token.
+/// Ranks errors from several providers by how informative they are. A provider that lacks the token's key ranks lowest,
+/// and an unreachable one ranks below one that checked the token.
 fn says(error: &ApiError) -> u8 {
     match error.code {
         ErrorCode::InvalidIdentityToken if error.message == jwt::NO_KEY => 0,
@@ -252,8 +253,8 @@ fn not_authorized(action: Action) -> ApiError {
     ApiError::new(ErrorCode::AccessDenied, format!("Not authorized to perform {}", action.name()))
 }
 
-/// Returns whether an attacker who tries tokens would see this error. An expired token costs as much to verify as a
-/// good one.
+/// Returns whether the error counts as a failed authentication attempt, as an attacker guessing tokens would see. An
+/// expired token costs as much to verify as a valid one.
 const fn is_failed_proof(code: ErrorCode) -> bool {
     matches!(
         code,

@@ -1,6 +1,6 @@
-//! The claims under `https://aws.amazon.com/`, with which an issuer shapes the session.
+//! Claims under `https://aws.amazon.com/`, with which an issuer configures the session.
 //!
-//! The issuer may rely on any of them to restrict the session, so a malformed or unknown one rejects the token.
+//! The issuer may rely on any of them to restrict the session, so a token with a malformed or unknown one is rejected.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ struct Collected {
 }
 
 impl SessionClaims {
-    /// Extracts the session claims, with the limits of the same parameters of AssumeRole.
+    /// Extracts the session claims, applying the same limits as the corresponding AssumeRole parameters.
     ///
     /// # Errors
     /// InvalidIdentityToken.
@@ -67,7 +67,7 @@ impl SessionClaims {
         }
     }
 
-    /// The tags as CloudTrail shows them among the request parameters.
+    /// Returns the tags in the form that CloudTrail uses for request parameters.
     pub(super) fn audit_parameters(&self) -> Vec<(String, audit::Value)> {
         let SessionAttributes { tags, transitive, .. } = &self.attributes;
         let text = |text: &Arc<str>| audit::Value::Text(text.as_ref().to_owned());

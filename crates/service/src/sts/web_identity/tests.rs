@@ -1,4 +1,4 @@
-//! Tokens as providers sign them, and as others would like to.
+//! Tests with valid, forged and corrupted web identity tokens.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{
@@ -16,7 +16,7 @@ use super::jwt::{Token, Vouched};
 
 const NOW: u64 = 1_700_000_000;
 
-/// A provider with a key of each kind.
+/// A provider with one key of each type.
 struct Provider {
     rsa: RsaKeyPair,
     ec: EcdsaKeyPair,
@@ -39,7 +39,7 @@ impl Provider {
     }
 
     fn jwks(&self) -> Value {
-        // DER: a sequence of two numbers, of 257 and of 3 bytes.
+        // DER: a sequence of two integers, of 257 and 3 bytes.
         let rsa = self.rsa.public_key().as_ref();
         let point = self.ec.public_key().as_ref();
         let long = self.long_ec.public_key().as_ref();
@@ -122,7 +122,7 @@ fn an_algorithm_comes_from_the_key_and_never_from_the_token() {
     let provider = Provider::new();
     let keys = provider.keys();
     let refused = Err(ErrorCode::InvalidIdentityToken);
-    // Right signatures under other names, and keys that are there for other algorithms.
+    // Valid signatures under the wrong algorithm name, and keys meant for other algorithms.
     for (algorithm, key) in
         [("none", "rsa"), ("HS256", "rsa"), ("RS512", "rsa"), ("ES256", "rsa"), ("EdDSA", "ec"), ("rs256", "rsa")]
     {
@@ -132,7 +132,7 @@ fn an_algorithm_comes_from_the_key_and_never_from_the_token() {
         assert_eq!(verify(&keys, &provider.token("RS256", key, &claims())), refused, "{key}");
     }
 
-    // A MAC under the public key, which is no secret; and no signature at all.
+    // A MAC keyed with the public key, and no signature at all.
     let jwks = provider.jwks();
     for key in ["rsa", "mac"] {
         let signed = |algorithm: &str| {
@@ -146,7 +146,7 @@ fn an_algorithm_comes_from_the_key_and_never_from_the_token() {
         }
         assert_eq!(verify(&keys, &format!("{}.", signed("none"))), refused);
     }
-    // An extension that must be understood is not.
+    // Critical header extensions are not supported.
     let header = json!({"alg": "ES256", "kid": "ec", "crit": ["exp"], "exp": 1}).to_string();
     let signed = format!("{}.{}", encoded(header), encoded(claims().to_string()));
     let signature = encoded(provider.sign("ec", signed.as_bytes()));
@@ -199,7 +199,7 @@ fn keys_that_sign_nothing_are_no_keys() {
     Keys::parse(jwks.to_string().as_bytes()).unwrap_err();
 }
 
-/// Each bit of a good token, and texts with several damages: nothing panics, and nothing is taken.
+/// Flips each bit of a valid token, and also corrupts several places at once. Nothing may panic or be accepted.
 #[test]
 fn no_damaged_token_is_taken() {
     let provider = Provider::new();
@@ -228,7 +228,7 @@ fn no_damaged_token_is_taken() {
         damaged.splice(at..(at + usize::from(drawn[3] % 8)).min(token.len()), piece.iter().copied());
         assert!(damaged == token.as_bytes() || !taken(&damaged), "{drawn:?}");
     }
-    // The parts of the token, damaged before they are encoded.
+    // Corrupt the token's parts before encoding them.
     let parts: Vec<Vec<u8>> = token.split('.').map(|part| URL_SAFE_NO_PAD.decode(part).unwrap()).collect();
     for _ in 0..3_000 {
         let drawn: [u8; 4] = key_service::random();

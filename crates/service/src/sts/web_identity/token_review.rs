@@ -1,8 +1,8 @@
-//! Tokens that an API server of Kubernetes reviews.
+//! Token validation through the Kubernetes TokenReview API.
 //!
-//! The signature of a token says nothing about the time after it was made. The API server refuses the tokens of pods and
-//! service accounts that were deleted. It is asked about tokens only that a key of the provider has signed, and
-//! its answer counts for a few seconds.
+//! A signature says nothing about what happened after the token was issued, whereas the API server rejects the tokens
+//! of deleted pods and service accounts. Only tokens with a valid signature from the provider are submitted, and the
+//! result is cached for a few seconds.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,16 +19,16 @@ use zeroize::Zeroizing;
 use super::jwks_cache::{Calls, IdentityProviders, Seat, asked, told};
 use super::jwt::{Vouched, invalid};
 
-/// Pause between two lines in the log about the same server.
+/// The minimum interval between log messages about the same server.
 const COMPLAIN_EVERY: Duration = Duration::from_mins(1);
-/// Bytes of a message beside the token and its audience.
+/// The space to reserve for a request body, in addition to the token and its audience.
 const MESSAGE_BYTES: usize = 256;
 
 const REFUSED: &str =
     "The API server of Kubernetes refuses the token. Its pod or its service account may have been deleted.";
 const NO_ANSWER: &str = "The API server of Kubernetes that reviews the identity provider's tokens gives no answer now.";
 
-/// The latest answers of API servers, by the digest of provider and token.
+/// Recent review results, keyed by a digest of the provider and the token.
 #[derive(Default)]
 pub(super) struct Reviews(Mutex<HashMap<[u8; 32], (Instant, bool)>>);
 
@@ -47,7 +47,7 @@ impl Reviews {
         if answers.len() >= limits::IDENTITY_REVIEWS {
             answers.retain(|_, (at, _)| at.elapsed() < limits::IDENTITY_REVIEW_AGE);
         }
-        // Without room it is asked again.
+        // If the cache is still full, drop the result. The token will be reviewed again.
         if answers.len() < limits::IDENTITY_REVIEWS {
             answers.insert(name, (Instant::now(), answer));
         }
@@ -55,10 +55,10 @@ impl Reviews {
 }
 
 impl IdentityProviders {
-    /// Has the API server of a provider review a token, if the provider has one.
+    /// Submits a token to the provider's API server for review, if one is configured.
     ///
     /// # Errors
-    /// InvalidIdentityToken for a token that the server refuses, IdentityProviderUnreachable.
+    /// InvalidIdentityToken if the server rejects the token, or IdentityProviderUnreachable.
     pub(crate) async fn review(
         &self,
         provider: &OidcProvider,
@@ -108,7 +108,7 @@ impl IdentityProviders {
     }
 }
 
-/// The digest by which the answer to a token is found. A change of the provider makes another one.
+/// Returns the cache key for a token's review. Any change to the provider changes the key.
 fn name(provider: &OidcProvider, token: &Plaintext) -> [u8; 32] {
     let mut digest = Context::new(&SHA256);
     digest.update(&provider.uid.to_be_bytes());
@@ -119,7 +119,7 @@ fn name(provider: &OidcProvider, token: &Plaintext) -> [u8; 32] {
     name
 }
 
-/// The API server of a provider, with the credential that it takes.
+/// A provider's Kubernetes API server, with the credential for calling it.
 pub(super) struct ApiServer<'a> {
     review: &'a TokenReview,
     credential: Plaintext,
@@ -140,7 +140,7 @@ struct Spec<'a> {
     audiences: [&'a str; 1],
 }
 
-/// The members of the answer that count.
+/// The response fields that we use.
 #[derive(Deserialize)]
 struct Reviewed {
     #[serde(default)]
@@ -162,10 +162,10 @@ struct User {
 }
 
 impl<'a> ApiServer<'a> {
-    /// Opens the credential for the API server of a provider.
+    /// Decrypts the credential for a provider's API server.
     ///
     /// # Errors
-    /// A text for the log.
+    /// A message for the log.
     pub(super) fn open(provider: &'a OidcProvider, barrier: &Barrier) -> Result<Self, String> {
         let review = provider.review.as_ref().ok_or("the provider has no API server")?;
         let opened = barrier.open(SealedKind::ReviewCredential, provider.facts.arn.as_bytes(), &review.credential);
@@ -173,7 +173,7 @@ impl<'a> ApiServer<'a> {
         Ok(Self { review, credential: Plaintext::copy_from(&opened) })
     }
 
-    /// Gets the keys that the cluster signs tokens with.
+    /// Fetches the keys with which the Kubernetes cluster signs tokens.
     pub(super) async fn keys(&self, calls: &Calls<'_>) -> Result<Vec<u8>, String> {
         self.call(calls, "/openid/v1/jwks", None).await
     }
@@ -186,12 +186,12 @@ impl<'a> ApiServer<'a> {
             kind: "TokenReview",
             spec: Spec { token, audiences: [&vouched.audience] },
         };
-        // With all the room that it needs, so that no copy is left behind.
+        // Reserve enough capacity that no reallocation leaves a copy of the token behind.
         let room = token.len() + vouched.audience.len() + MESSAGE_BYTES;
         let mut text = Zeroizing::new(Vec::with_capacity(room));
         serde_json::to_writer(&mut *text, &message).map_err(|error| error.to_string())?;
         let message = Plaintext::copy_from(&text);
-        // The answer repeats the token.
+        // The response echoes the token.
         let answer =
             Zeroizing::new(self.call(calls, "/apis/authentication.k8s.io/v1/tokenreviews", Some(&message)).await?);
         let Reviewed { status } = serde_json::from_slice(&answer).map_err(|_| "the answer is no TokenReview")?;

@@ -1,5 +1,5 @@
-//! Barrier terms by the clock and by the count, and their end: with the real keyring, and members that say what they
-//! are told to.
+//! Tests of barrier key term rotation, by age and by record count, and of term retirement. They use the real keyring
+//! and scripted members.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -30,7 +30,7 @@ use crate::tests::support::world::{
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
-/// Three members, of which this node leads.
+/// Three members, with this node as leader.
 #[derive(Clone)]
 struct Nodes {
     cluster: Arc<Cluster>,
@@ -38,7 +38,7 @@ struct Nodes {
     told: Arc<Mutex<BTreeMap<NodeId, Result<Holdings, String>>>>,
     /// The members that were compacted, in order.
     compacted: Arc<Mutex<Vec<NodeId>>>,
-    /// 0 while another node leads.
+    /// 0 while another node is leader.
     raft_term: Arc<AtomicU64>,
 }
 
@@ -91,7 +91,7 @@ impl Members for Nodes {
     }
 }
 
-/// The keyring of a node with a keyfile beside it.
+/// A node's keyring, with its keyfile.
 struct Keeper {
     _dir: TempDir,
     keyfile: Keyfile,
@@ -180,7 +180,7 @@ impl Leader {
         Self { world, nodes, pipeline, keeper, health, turns }
     }
 
-    /// One turn, after which every node that answers has taken what was applied.
+    /// Runs one iteration, after which every responsive node has loaded the applied keyring.
     async fn turn(&mut self) -> bool {
         let goes_on = self.turns.take(&self.pipeline).await;
         self.settle();
@@ -208,7 +208,7 @@ impl Leader {
         (terms.oldest, terms.newest)
     }
 
-    /// The terms that keys in the state are sealed under.
+    /// Returns the barrier key terms that encrypt the keys in the state.
     fn terms_of_keys(&self) -> Vec<u32> {
         let state = self.world.state();
         let term = |(key, sealed): (SealedKey, &Arc<[u8]>)| match key {
@@ -221,7 +221,7 @@ impl Leader {
     }
 }
 
-/// Makes an identity provider with a sealed credential.
+/// Creates an identity provider with an encrypted credential.
 async fn review_tokens(world: &World) {
     let provider = CreateOpenIDConnectProviderInput { url: text("https://idp.example"), ..Default::default() };
     let made = world.write::<CreateOpenIDConnectProvider>(provider).await.unwrap();
@@ -249,7 +249,7 @@ async fn a_term_that_is_old_enough_is_followed_and_retired_and_all_stays_readabl
     assert_eq!((leader.oldest_and_newest(), leader.world.barrier.active_term()), ((1, 2), 2));
     assert_eq!(leader.terms_of_keys(), [1]);
 
-    // The new one is of `START` by the keeper, so this test says no more of its age.
+    // The test keyring dates every new term at `START`, so disable the age limit from here on.
     leader.turns = Turns::new(
         leader.keeper.clone(),
         TermBounds { age: Duration::MAX, ..TermBounds::default() },
@@ -265,7 +265,8 @@ async fn a_term_that_is_old_enough_is_followed_and_retired_and_all_stays_readabl
     assert_eq!(leader.terms_of_keys(), [2]);
     assert_eq!(*leader.nodes.compacted.lock().unwrap(), [1, 2, 3].map(NodeId));
     assert!(leader.world.state().keyring().unwrap().retired_at > 0);
-    // The signature is checked with a secret that was sealed again, and the value opens with material that was.
+    // Both the secret access key that verifies the signature and the key material that decrypts the value were
+    // re-encrypted.
     let by_key = caller(signed(ACCESS_KEY, ACCESS_KEY_SECRET), "us-east-1");
     let input = crate::secrets::messages::GetSecretValueInput {
         secret_id: Some("app".to_owned()),
@@ -317,7 +318,7 @@ async fn a_rotation_that_nobody_can_make_shows_until_it_is_made() {
     assert!(!leader.turn().await);
     assert!(leader.health.is_overdue());
     assert_eq!(leader.world.cluster.lock().proposals, proposals);
-    // Another leader says it for itself.
+    // Only the current leader reports it.
     leader.nodes.raft_term.store(0, Ordering::Relaxed);
     assert!(!leader.turn().await);
     assert!(!leader.health.is_overdue());
@@ -329,7 +330,7 @@ async fn a_rotation_that_nobody_can_make_shows_until_it_is_made() {
     assert_eq!((leader.health.is_overdue(), leader.terms().newest), (false, 2));
 }
 
-/// A leader whose keyring has two terms, and whose state has nothing that is sealed under the first.
+/// Returns a leader whose keyring has two terms and whose state holds nothing encrypted under the first.
 async fn with_two_terms() -> Leader {
     let mut leader = Leader::new(TermBounds { records: 15, age: Duration::MAX });
     assert!(leader.turn().await);
@@ -339,7 +340,7 @@ async fn with_two_terms() -> Leader {
     leader
 }
 
-/// A change of a member's answer.
+/// Alters a member's report.
 type Told = dyn Fn(&Holdings) -> Result<Holdings, String>;
 
 #[tokio::test]
@@ -354,7 +355,7 @@ async fn no_term_is_retired_while_a_member_may_need_it() {
             if let Ok(said) = told {
                 leader.nodes.told.lock().unwrap().insert(NodeId(2), case(&said));
             }
-            // `turn` would have the member take the term.
+            // Calling `turn` here would make the member load the new term.
             assert!(!leader.turns.take(&leader.pipeline).await);
         }
         assert_eq!(leader.oldest_and_newest(), (1, 2));
@@ -385,12 +386,12 @@ async fn what_a_member_held_before_the_others_sealed_under_the_new_term_does_not
     }
     assert!(leader.turn().await, "an index is taken");
     assert_eq!(leader.oldest_and_newest(), (1, 2));
-    // Their logs begin before the index, so something older may still come from one member to another.
+    // Their logs start before the index, so members may still send each other older entries.
     for id in 1..=3 {
         assert!(leader.turn().await);
         assert_eq!(leader.nodes.compacted.lock().unwrap().last(), Some(&NodeId(id)));
     }
-    // And a snapshot on its way may be older than all of that.
+    // A snapshot in flight may be older still.
     leader.nodes.change(3, |said| said.is_receiving = true);
     assert!(leader.turn().await);
     assert_eq!((leader.oldest_and_newest(), leader.nodes.compacted.lock().unwrap().len()), ((1, 2), 4));

@@ -1,4 +1,5 @@
-//! Authorities that operators give the cluster: their keys are sealed, and none comes or goes that a member needs.
+//! Certificate authorities that operators add to the cluster: their keys are encrypted, and no change may remove a CA
+//! that a member needs.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -25,7 +26,7 @@ fn pem(authority: &CertificateAuthority) -> &str {
     authority.to_pem().0
 }
 
-/// A cluster of one node.
+/// Creates a single-node cluster.
 fn world() -> World {
     let world = World::new();
     let boots = Boots::new(1, vec![7]).unwrap();
@@ -34,7 +35,7 @@ fn world() -> World {
     world
 }
 
-/// The node reports a certificate by this authority, and an authority of clients in its file.
+/// Makes the node report a certificate signed by `signer`, and a client CA from its local file.
 fn report(world: &World, signer: &CertificateAuthority, number: u32, clients: &CertificateAuthority) {
     let note = CertificateNote { ends: Timestamp::ZERO, renews: None, authority: number, path: "node.pem".into() };
     let certificates = NodeCertificates {
@@ -110,7 +111,7 @@ async fn clients_keep_an_authority_and_it_is_none_of_the_cluster() {
 
 #[tokio::test]
 async fn no_ca_is_dropped_before_the_nodes_have_reported() {
-    // As in a cluster's first second, the state knows no node.
+    // As right after bootstrap, the state has no nodes yet.
     let world = World::new();
     let [first, clients] = ["one", "clients"].map(authority);
     rotate_server_ca(&world).await;
@@ -143,7 +144,7 @@ async fn report_that_predates_the_cas_does_not_allow_a_drop() {
     drop().await.unwrap();
 }
 
-/// Gives the cluster a server CA and then its successor.
+/// Adds a server CA to the cluster and then rotates it.
 async fn rotate_server_ca(world: &World) {
     for ca in ["first servers", "next servers"].map(authority) {
         let (certificate, key) = ca.to_pem();

@@ -1,4 +1,4 @@
-//! Values that come back from a backup.
+//! Tests of recovering a secret's value from a backup.
 
 use std::sync::Arc;
 

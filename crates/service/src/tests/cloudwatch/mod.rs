@@ -1,4 +1,4 @@
-//! Points as they grow old, and the audit trail as a log group.
+//! Tests of metric retention and of the audit trail as a log group.
 
 mod budgets;
 mod cis;
@@ -52,7 +52,7 @@ fn tidy_after(world: &World, days: u64) {
     assert!(!world.state().monitoring().has_to_tidy(not_after));
 }
 
-/// The messages and the token of a page of events.
+/// The messages and the next token of one page of events.
 #[derive(Default)]
 struct Page(Vec<String>, Option<String>);
 
@@ -75,7 +75,7 @@ impl Writer for Page {
 #[tokio::test]
 async fn a_crowded_trail_is_read_in_the_order_of_time_with_each_record_once() {
     let world = World::new();
-    // More records than one search reads, in one millisecond and over days.
+    // Write more records than one search reads, both within one millisecond and spread over time.
     for number in 0..2_300 {
         world.describe(&format!("secret-{number}.")).await.unwrap_err();
         world.pass_minutes(u64::from(number >= 1_100));

@@ -1,4 +1,4 @@
-//! The report of a month equals a sum that is made without the state.
+//! Checks the monthly usage report against a sum computed independently of the state.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::secrets::messages::{
 use crate::secrets::{ReplicateSecretToRegions, RestoreSecret, TagResource};
 use crate::tests::support::world::{World, text};
 
-/// A time in which a secret or a replica was stored.
+/// An interval during which a secret or replica was stored.
 struct Stored {
     team: &'static str,
     created: Timestamp,
@@ -30,7 +30,7 @@ async fn tag(world: &World, name: &str, team: &str) {
     world.write::<TagResource>(TagResourceInput { secret_id: text(name), tags }).await.unwrap();
 }
 
-/// Counts the trail as two leaders do that do not know of each other.
+/// Counts the audit trail twice, as two leaders unaware of each other would.
 async fn count_twice(world: &World) {
     let (node, end): (NodeId, u64) = world.trail.ends().pop_first().unwrap();
     tokio::join!(count(&world.pipeline, node, end), count(&world.pipeline, node, end));
@@ -67,7 +67,7 @@ async fn the_report_of_a_month_equals_an_independent_sum() {
     world.get("old").await.unwrap_err();
     count_twice(&world).await;
 
-    // The state is loaded from its records, as from a snapshot.
+    // Rebuild the state from its records, as loading a snapshot does.
     world.cluster.lock().rewrite(|record| record);
     world.pass_days(4);
     let restored = now(&world);

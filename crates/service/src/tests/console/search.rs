@@ -1,4 +1,4 @@
-//! SearchSecrets: filters, orders, pages and folders.
+//! Tests of SearchSecrets: filters, sort orders, pagination and folders.
 
 use api::console::SearchSecretsInput;
 use types::ErrorCode;
@@ -8,7 +8,7 @@ use crate::secrets::CreateSecret;
 use crate::secrets::messages::{CreateSecretInput, TagInput};
 use crate::tests::support::world::{World, bytes, text, token};
 
-/// Five secrets, one made each day in this order. `old/ftp` is marked for deletion.
+/// Creates five secrets in this order, one per day. `old/ftp` is scheduled for deletion.
 async fn world() -> World {
     let world = World::new();
     for (name, description, team) in [
@@ -34,7 +34,7 @@ async fn world() -> World {
     world
 }
 
-/// The names on all pages of two. Each page has to count them all.
+/// Returns the names from all pages, two per page, and checks that every page reports the full total.
 async fn names(world: &World, search: impl Fn(&mut SearchSecretsInput)) -> String {
     let (mut names, mut totals, mut next_token) = (Vec::new(), Vec::new(), None);
     loop {

@@ -1,4 +1,4 @@
-//! Passwords, links and the sessions of the console, with a clock that the test moves.
+//! Tests of console passwords, sign-in links and sessions, using a manual clock.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -45,7 +45,7 @@ pub(crate) fn code<T>(result: Result<T, ApiError>) -> Option<ErrorCode> {
     result.err().map(|error| error.code)
 }
 
-/// The user `ann`, who may do everything, on a cluster with a console.
+/// Returns a cluster with a console and the user `ann`, who has all permissions.
 pub(crate) fn people() -> People {
     let people = People::new();
     people.allow("*", "*");
@@ -62,7 +62,7 @@ pub(crate) async fn give_password(people: &People, user: &str, password: &str) -
     people.world.pipeline.create_login_profile(&people.world.caller, input).await.map(drop)
 }
 
-/// Signs in, and returns the browser that has the cookie.
+/// Signs in and returns a caller that presents the session cookie.
 pub(crate) async fn sign_in(people: &People, way: SignIn, times: SessionTimes) -> Result<Caller, ApiError> {
     let cookie = Box::pin(people.world.pipeline.sign_in(caller(Credential::Nothing, "us-east-1"), way, times)).await?;
     Ok(caller(Credential::Console(cookie), "us-east-1"))
@@ -159,7 +159,7 @@ async fn a_link_is_good_once_and_for_a_minute() {
     people.world.pass_minutes(2);
     assert_eq!(code(sign_in(&people, late(), TIMES).await), Some(ErrorCode::UnrecognizedClient));
     assert!(is_served(&people, &browser).await);
-    // The session has the permissions of the link's maker, as they are now.
+    // The session has the current permissions of the link's creator.
     people.allow("kms:*", "*");
     assert!(!is_served(&people, &browser).await);
 }

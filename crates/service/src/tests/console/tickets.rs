@@ -1,6 +1,6 @@
 //! Console tickets: sign-in policies, the audit trail, downgrades and compatibility with release 0.2.0.
 //!
-//! `tests/it/security/credential_revocation/` has the full matrix of credential kinds and revocations.
+//! The integration tests cover the full matrix of credential kinds and revocations.
 
 use api::console::CreateConsoleLinkInput;
 use base64::Engine as _;
@@ -19,7 +19,7 @@ use crate::tests::support::world::{ROOT_URI, START, account, caller, text};
 
 const ALLOW_ALL: &str = r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#;
 
-/// Moves the cluster through these levels.
+/// Steps the cluster through these cluster versions.
 fn set_levels(people: &People, levels: &[u32]) {
     for to in levels {
         let command = SetLevel { from: people.world.state().level(), to: Level(*to), held: false };

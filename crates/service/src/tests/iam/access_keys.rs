@@ -1,4 +1,4 @@
-//! The id of an access key tells nothing to a caller without its secret.
+//! An access key ID reveals nothing to a caller that lacks the secret key.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +12,7 @@ use crate::secrets::messages::GetSecretValueInput;
 use crate::tests::support::principals::{People, USER_KEY};
 use crate::tests::support::world::{caller, text};
 
-/// A signature that counts how often its work is done.
+/// A signature check that counts its verifications.
 struct Counted {
     id: AccessKeyId,
     verified: Arc<AtomicUsize>,
@@ -84,7 +84,7 @@ async fn the_last_use_of_a_key_is_dated_to_the_hour() {
     use_key().await;
     assert_eq!(proposals(), before, "it is known well enough");
     people.world.pass_days(1);
-    // A command has to tell the state of the new day.
+    // The state's clock advances only with a command.
     people.world.create("other", None).await.unwrap();
     use_key().await;
     assert!(last_used().unwrap().at > first.at);

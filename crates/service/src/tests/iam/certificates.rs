@@ -1,4 +1,4 @@
-//! The permissions to bind client certificates.
+//! Authorization of client certificate bindings.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ fn unbind(uri: &str) -> UnbindCertificateInput {
     UnbindCertificateInput { certificate_uri: text(uri) }
 }
 
-/// A client of the AWS API with the credentials of a session.
+/// Returns an AWS API caller that signs with a session's credentials.
 fn signer(credentials: &Credentials) -> Caller {
     let token = String::from_utf8(credentials.session_token.expose_secret().to_vec()).unwrap();
     let (id, secret) = (credentials.access_key_id.clone(), credentials.secret_access_key.expose_secret().to_vec());
@@ -62,7 +62,7 @@ async fn a_certificate_is_bound_by_who_may_speak_for_its_holder_and_acts_as_that
 
     people.write::<UnbindCertificate>(unbind(APP)).await.unwrap();
     assert_eq!(get().await.unwrap_err().code, ErrorCode::UnrecognizedClient);
-    // A caller without permission on the former holder is not told that the certificate is bound no more.
+    // A caller without permission on the former principal does not learn that the certificate is unbound.
     assert!(denied(people.write::<UnbindCertificate>(unbind(APP)).await).is_some());
     let gone = people.world.write::<UnbindCertificate>(unbind(APP)).await.unwrap_err();
     assert_eq!(gone.code, ErrorCode::NoSuchEntity);

@@ -1,4 +1,4 @@
-//! An explanation is of the decision that a request gets, and simulations leave room for other requests.
+//! Explanations match real authorization decisions, and simulations do not starve other requests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

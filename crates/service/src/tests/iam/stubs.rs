@@ -1,4 +1,4 @@
-//! Terraform, Ansible and their like: they ask for things that there never are, and look for differences.
+//! Tests for tools such as Terraform and Ansible, which query resource types that Conclave lacks and check for drift.
 
 use ::api::{Operation, Output, Slot, Value, Writer};
 use types::{ApiError, ErrorCode};
@@ -20,7 +20,7 @@ use crate::secrets::{GetResourcePolicy, PutResourcePolicy};
 use crate::tests::support::principals::People;
 use crate::tests::support::world::{World, text};
 
-/// The names of an answer's members.
+/// The field names of a response.
 #[derive(Default)]
 struct Names(Vec<&'static str>);
 
@@ -34,7 +34,7 @@ impl Writer for Names {
     }
 }
 
-/// Asks for a thing that there never is; answers the members.
+/// Calls an operation on an unsupported resource type and returns the response's field names.
 async fn ask(
     world: &World,
     caller: &Caller,
@@ -78,7 +78,7 @@ async fn a_thing_that_there_never_is_answers_as_on_aws_without_any() {
     let unnamed = ask(world, root, "GetInstanceProfile", &[]).await.unwrap_err();
     assert_eq!(unnamed.code, ErrorCode::Validation);
 
-    // The permission comes first, and is that of the user, the role or the thing.
+    // Authorization comes first, against the user, the role or the resource.
     let of_ann = [("UserName", "ann")];
     let denied = ask(world, &people.ann, "ListSSHPublicKeys", &of_ann).await.unwrap_err();
     assert_eq!(denied.code, ErrorCode::AccessDenied);
@@ -88,7 +88,7 @@ async fn a_thing_that_there_never_is_answers_as_on_aws_without_any() {
     assert!(ask(world, &people.ann, "ListSSHPublicKeys", &[("UserName", "bert")]).await.is_err());
 }
 
-/// A policy that allows a principal everything, and root.
+/// Returns a policy that allows root and the given principal everything.
 fn allowing(principal: &str, more: &str) -> Option<String> {
     let statement =
         |principal: &str| format!(r#"{{"Effect":"Allow","Principal":{{"AWS":"{principal}"}},"Action":{more}}}"#);
@@ -99,7 +99,7 @@ fn allowing(principal: &str, more: &str) -> Option<String> {
 const EVERYTHING: &str = r#""*","Resource":"*""#;
 const TO_ASSUME: &str = r#""sts:AssumeRole""#;
 
-/// The principal that the policies of a secret, a key and a role and a grant show beside root.
+/// Returns the non-root principal shown by a secret policy, a key policy, a trust policy and a grant.
 async fn shown(world: &World, key: &str) -> Vec<String> {
     let secret = GetResourcePolicyInput { secret_id: text("named"), ..Default::default() };
     let secret = world.read::<GetResourcePolicy>(secret).await.unwrap().resource_policy.unwrap();
@@ -147,7 +147,7 @@ async fn who_is_gone_is_shown_by_the_unique_id_and_who_was_renamed_by_the_new_na
     world.write::<UpdateUser>(rename("anna", "bert")).await.unwrap();
     let renamed = anna.arn.replace("anna", "bert");
     let id = anna.user_id.to_string();
-    // A grant does not follow the name.
+    // A grant does not follow a rename.
     assert_eq!(shown(&world, &key).await, [&*renamed, &*renamed, &*renamed, &*id]);
 
     world.write::<DeleteUser>(DeleteUserInput { user_name: text("bert") }).await.unwrap();
@@ -155,7 +155,7 @@ async fn who_is_gone_is_shown_by_the_unique_id_and_who_was_renamed_by_the_new_na
     let namesake = world.write::<CreateUser>(user("anna")).await.unwrap().user;
     assert_eq!(shown(&world, &key).await, [&*id; 4]);
 
-    // A policy that names her is refused, and one that names the namesake by id is not.
+    // A policy that names the deleted user is rejected, but one that names her namesake by ID is accepted.
     let policy = |principal: &str| PutKeyPolicyInput {
         key_id: text(&key),
         policy: allowing(principal, EVERYTHING),

@@ -1,4 +1,4 @@
-//! Encryption and decryption.
+//! Tests for KMS encryption and decryption.
 
 use super::*;
 

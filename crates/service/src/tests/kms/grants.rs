@@ -1,4 +1,4 @@
-//! Grants.
+//! Tests of KMS grants.
 
 use super::*;
 

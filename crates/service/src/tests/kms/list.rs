@@ -1,4 +1,4 @@
-//! Pages of keys and aliases.
+//! Tests of key and alias listings.
 
 use super::*;
 
@@ -13,7 +13,7 @@ async fn pages_of_keys_and_aliases_hold_each_once() {
         world.read::<ListKeys>(ListKeysInput { limit, marker, resource_owners: None }).await
     };
     let all = list_keys(&world, None, None).await.unwrap();
-    // The sixth is the one that the cluster was started with.
+    // The sixth key was created at bootstrap.
     assert_eq!((all.keys.len(), all.next_marker), (6, None));
     let (mut paged, mut marker) = (Vec::new(), None);
     loop {
@@ -69,7 +69,7 @@ async fn aliases_are_unique_and_those_of_the_service_are_nobodys() {
     let input = UpdateAliasInput { alias_name: text(ALIAS), target_key_id: text(&other) };
     world.write::<UpdateAlias>(input).await.unwrap();
     assert_eq!(metadata(&world, ALIAS).await.unwrap().key_id, other);
-    // A ciphertext that was made by the alias's former key still opens: it names its key.
+    // A ciphertext identifies its key, so it still decrypts after the alias has moved.
     assert!(decrypt(&world, None, &blob, &[]).await.is_ok());
     assert_eq!(code(decrypt(&world, Some(ALIAS), &blob, &[]).await), Some(ErrorCode::IncorrectKey));
     delete(ALIAS).await.unwrap();

@@ -1,4 +1,4 @@
-//! The promises of the operations on keys, and the secrets whose keys change.
+//! Tests of the KMS operations and of secrets whose keys change.
 
 mod crypto;
 mod grants;
@@ -68,7 +68,7 @@ async fn schedule(world: &World, key: &str) -> Result<(), ApiError> {
     world.write::<ScheduleKeyDeletion>(input).await.map(drop)
 }
 
-/// Has a key's window pass.
+/// Schedules the key for deletion and lets its waiting period elapse.
 async fn destroy(world: &World, key: &KeyMetadata) {
     schedule(world, &key.key_id).await.unwrap();
     world.pass_days(31);
@@ -192,7 +192,7 @@ fn code<T>(result: Result<T, ApiError>) -> Option<ErrorCode> {
     result.err().map(|error| error.code)
 }
 
-/// A turn of the leader's own work.
+/// Runs one iteration of the leader's background key maintenance.
 async fn work(world: &World) -> Turn {
     Work::default().turn_here(&world.pipeline).await
 }

@@ -1,4 +1,4 @@
-//! A key may be used by callers that its policy, their own policies and its grants let in.
+//! Access to a key is determined by its key policy, the caller's own policies and the key's grants.
 
 use state::IdentityChange;
 use types::{AccessKeyId, ErrorCode, IdentityKind, UserName};
@@ -18,7 +18,7 @@ async fn a_value_needs_its_key_too() {
     people.allow("secretsmanager:*", "*");
     assert_eq!(denied(people.get("db").await).unwrap(), "Access to KMS is not allowed");
     assert_eq!(denied(people.put_value("db", "second").await).unwrap(), "Access to KMS is not allowed");
-    // Metadata is under no key.
+    // Metadata needs no key access.
     people.write::<TagResource>(TagResourceInput { secret_id: text("db"), tags: Some(Vec::new()) }).await.unwrap();
 
     let with = |kms: &str, condition: &str| {
@@ -34,7 +34,7 @@ async fn a_value_needs_its_key_too() {
     people.put_value("db", "second").await.unwrap();
     assert!(denied(people.get("db").await).is_some());
 
-    // The service names the caller and the secret that it asks for.
+    // Secrets Manager passes the caller and the secret to KMS as condition keys.
     let via = r#","Condition":{"StringEquals":{"kms:ViaService":"secretsmanager.us-east-1.amazonaws.com","kms:CallerAccount":"123456789012"},"StringLike":{"kms:EncryptionContext:SecretARN":"arn:aws:secretsmanager:us-east-1:123456789012:secret:db-*"},"Bool":{"aws:ViaAWSService":"true"}}"#;
     people.allow_all(&with("kms:*", via));
     people.get("db").await.unwrap();
@@ -59,7 +59,7 @@ async fn a_key_policy_is_the_root_of_authority_over_a_key() {
     };
     let refused = denied(people.read::<Encrypt>(encrypt()).await).unwrap();
     assert!(refused.ends_with("because no resource-based policy allows the kms:Encrypt action"), "{refused}");
-    // The policy does not allow the root of the account either.
+    // The policy does not allow the account root either.
     assert!(denied(people.world.read::<Encrypt>(encrypt()).await).is_some());
 }
 
@@ -96,7 +96,7 @@ async fn a_grant_allows_what_it_says_to_whom_it_names() {
     people.world.write::<CreateGrant>(grant("Encrypt", None)).await.unwrap();
     people.read::<Encrypt>(encrypt()).await.unwrap();
 
-    // A namesake inherits none of them.
+    // A new user with the same name inherits no grants.
     people.change(IdentityChange::DeleteAccessKey(AccessKeyId::parse(USER_KEY).unwrap())).unwrap();
     people.change(IdentityChange::DeleteUser(people.user)).unwrap();
     people.make_user(id(IdentityKind::User, b'C'));
@@ -129,7 +129,7 @@ async fn who_takes_the_name_of_another_takes_none_of_its_grants() {
     let name = Some(UserName::parse("bob").unwrap());
     people.change(IdentityChange::UpdateUser { user: people.user, name, path: None }).unwrap();
     assert!(denied(people.read::<Encrypt>(encrypt()).await).is_some());
-    // Also where the grant has a name, and says the same as that of the other one.
+    // This also holds for a named grant whose terms match the previous user's grant.
     people.world.write::<CreateGrant>(grant("bob")).await.unwrap();
     people.read::<Encrypt>(encrypt()).await.unwrap();
 }
@@ -150,7 +150,7 @@ async fn nobody_grants_more_than_he_was_granted() {
     people.write::<CreateGrant>(grant(&["Encrypt"])).await.unwrap();
 }
 
-/// The key of a replica is used by Secrets Manager of that region.
+/// A replica's key is used through Secrets Manager in the replica's region.
 #[tokio::test]
 async fn a_replicas_key_is_used_through_the_service_of_its_region() {
     let mut people = People::new();

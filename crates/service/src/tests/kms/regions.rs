@@ -1,4 +1,4 @@
-//! The keys of replicas: what becomes of one region's key is felt in that region alone.
+//! Tests of replica keys: a change to one region's key affects only that region.
 
 use super::*;
 
@@ -6,7 +6,7 @@ const HOME: &str = "us-east-1";
 const ABROAD: &str = "eu-central-1";
 const FAR: &str = "us-west-2";
 
-/// A cluster that serves a third region too.
+/// Returns a cluster that also serves a third region.
 fn world() -> World {
     let mut world = World::new();
     world.pipeline.regions.push(region(FAR));
@@ -40,7 +40,7 @@ async fn promote(world: &World, name: &str) -> Result<(), ApiError> {
     world.write::<StopReplicationToReplica>(StopReplicationToReplicaInput { secret_id: text(name) }).await.map(drop)
 }
 
-/// A secret under a key at home with three versions, and a replica under a key abroad.
+/// Creates a secret with three versions under a key in the home region, and a replica under a key in another region.
 async fn replicated() -> (World, KeyMetadata, KeyMetadata) {
     let mut world = world();
     let (here, there) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
@@ -52,7 +52,7 @@ async fn replicated() -> (World, KeyMetadata, KeyMetadata) {
     (world, here, there)
 }
 
-/// The results of reading all versions of `s` in a region, the oldest first.
+/// Returns the result of reading each version of `s` in a region, oldest first.
 async fn reads(world: &mut World, at: &str) -> Vec<Option<ErrorCode>> {
     let before = std::mem::replace(&mut world.caller.region, region(at));
     let mut reads = Vec::new();
@@ -81,7 +81,7 @@ async fn a_disabled_key_stops_reads_in_its_region_only() {
     go(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
     assert_eq!((reads(&mut world, HOME).await, reads(&mut world, ABROAD).await), (vec![None; 4], vec![SHUT; 4]));
-    // Listings name the key that opens a version in the region of the request.
+    // Listings show the key that decrypts a version in the request's region.
     assert_eq!(keys_of_versions(&world, "s").await, vec![vec![there.arn.clone()]; 4]);
     assert_eq!(world.describe("s").await.unwrap().kms_key_id, Some(there.arn));
     go(&mut world, HOME);
@@ -133,7 +133,7 @@ async fn another_key_for_the_primary_leaves_the_wraps_of_replicas_alone() {
     let other = new_key(&world).await;
     move_to(&world, "s", &other.key_id).await.unwrap();
     disable(&world, &here.key_id).await.unwrap();
-    // The oldest version has no label, and so it stayed under the old key at home.
+    // The oldest version has no label, so it stays under the old key in the home region.
     assert_eq!(reads(&mut world, HOME).await, [SHUT, None, None]);
     assert_eq!(reads(&mut world, ABROAD).await, [None; 3]);
     disable(&world, &other.key_id).await.unwrap();
@@ -155,7 +155,7 @@ async fn a_replica_whose_key_cannot_be_used_does_not_stop_writes_and_gets_its_wr
     assert_eq!(work(&world).await, Turn::Nothing, "its key is disabled still");
     go(&mut world, ABROAD);
     enable(&world, &there.key_id).await.unwrap();
-    // Without a wrap of its own it opens by that of the primary, and while both keys may be used.
+    // A version with no replica wrap is decrypted through the primary's wrap, as long as both keys are usable.
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
     go(&mut world, HOME);
     disable(&world, &here.key_id).await.unwrap();
@@ -181,7 +181,7 @@ async fn a_promotion_takes_along_what_can_be_had() {
     disable(&world, &here.key_id).await.unwrap();
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
 
-    // A version that cannot be wrapped now would stay under the key of the primary for ever.
+    // A version that cannot be wrapped now would stay under the primary's key permanently.
     let (mut world, here, there) = replicated().await;
     go(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
@@ -196,7 +196,7 @@ async fn a_promotion_takes_along_what_can_be_had() {
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
 }
 
-/// Or its own key could be disabled, and the value be read all the same, through a replica of its own.
+/// Otherwise the value would stay readable, through a further replica, after the promoted secret's key was disabled.
 #[tokio::test]
 async fn a_promoted_replica_needs_no_key_of_its_primary() {
     let (mut world, here, there) = replicated().await;
@@ -212,7 +212,7 @@ async fn a_promoted_replica_needs_no_key_of_its_primary() {
     assert!(refused.message.contains("key of the primary secret"), "{}", refused.message);
     assert_eq!(reads(&mut world, ABROAD).await, [None, None, None, SHUT]);
 
-    // Once the version has lost its labels, it is left behind.
+    // Once the version has lost its labels, promotion leaves it behind.
     go(&mut world, HOME);
     let other = new_key(&world).await;
     for version in ["v5", "v6"] {
@@ -266,7 +266,7 @@ async fn status_of_replica(world: &World, key: &str) -> crate::secrets::messages
     answer.remove(0)
 }
 
-/// All else of a replica is its primary's.
+/// Everything except the key comes from the primary.
 #[tokio::test]
 async fn a_replica_gets_another_key_in_its_own_region() {
     let (mut world, _, there) = replicated().await;
@@ -290,7 +290,7 @@ async fn a_replica_gets_another_key_in_its_own_region() {
     assert_eq!(reads(&mut world, ABROAD).await[..3], [SHUT; 3]);
     assert_eq!(reads(&mut world, HOME).await[..3], [None; 3]);
 
-    // The region of the primary can name it too.
+    // The key can also be set from the primary's region.
     go(&mut world, HOME);
     assert_eq!(status_of_replica(&world, &there.arn).await.kms_key_id, other.key_id, "it cannot be used");
     go(&mut world, ABROAD);
@@ -353,7 +353,7 @@ async fn what_nobody_can_open_any_more_holds_no_replica_under_its_key() {
     go(&mut world, FAR);
     move_to(&world, "s", &next.key_id).await.unwrap();
     assert_eq!(reads(&mut world, FAR).await, [SHUT, SHUT, SHUT, None]);
-    // But the first replica can read all of it still, and must not lose that.
+    // The first replica can still read every version, and must not lose that access.
     go(&mut world, ABROAD);
     assert_eq!(code(move_to(&world, "s", &other.key_id).await), SHUT);
     assert_eq!(reads(&mut world, ABROAD).await, [None; 4]);
@@ -364,7 +364,7 @@ async fn the_new_key_of_a_replica_shuts_what_had_no_wrap_when_it_came() {
     let (mut world, here, there) = replicated().await;
     let (home, other) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
     move_to(&world, "s", &home.key_id).await.unwrap();
-    // The version without a label has stayed under it.
+    // The unlabelled version is still under this key.
     disable(&world, &here.key_id).await.unwrap();
     go(&mut world, ABROAD);
     move_to(&world, "s", &other.key_id).await.unwrap();

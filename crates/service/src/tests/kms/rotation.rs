@@ -1,4 +1,4 @@
-//! New material, and the rewrap that follows.
+//! Tests of key rotation and the rewrap that follows it.
 
 use super::*;
 
@@ -77,7 +77,7 @@ async fn a_rotation_is_followed_by_a_rewrap_that_goes_on_where_it_was() {
     let begun = job(&world);
     let id = begun.key;
     assert!((1..SECRETS as u64).contains(&begun.rewrapped) && begun.finished.is_none(), "{begun:?}");
-    // A step that was planned on an older state is not taken.
+    // A step that was planned against an older state is not applied.
     world.before_next_proposal(move |replication| {
         let policy =
             r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"123456789012"},"Action":"kms:*","Resource":"*"}}"#;

@@ -1,4 +1,4 @@
-//! Secrets whose keys change.
+//! Tests of secrets whose KMS keys change.
 
 use super::*;
 
@@ -8,7 +8,7 @@ async fn a_disabled_key_is_refused_on_a_node_that_lags_behind() {
     let key = new_key(&world).await.key_id;
     under(&world, "s", &key).await.unwrap();
     let blob = encrypt(&world, &key, &[]).await.unwrap();
-    // Opens the material, which this node keeps.
+    // This read puts the key material in the node's cache.
     assert_eq!(value(&world, "s").await.unwrap(), "one");
     world.lag();
     world
@@ -35,7 +35,7 @@ async fn a_secret_goes_by_the_state_of_its_key() {
     {
         let name = format!("s{number}");
         under(&world, &name, form).await.unwrap();
-        // As it was given.
+        // The key ID is returned in the form in which it was given.
         assert_eq!(world.describe(&name).await.unwrap().kms_key_id.as_deref(), Some(form));
         assert_eq!(keys_of_versions(&world, &name).await, [vec![key.arn.clone()]]);
     }
@@ -54,7 +54,7 @@ async fn a_secret_goes_by_the_state_of_its_key() {
         };
         let batch = world.read::<BatchGetSecretValue>(batch).await.unwrap();
         assert_eq!((batch.secret_values.len(), batch.errors[0].error.code), (1, ErrorCode::DecryptionFailure));
-        // Operations without a value go on.
+        // Operations that do not touch the value still succeed.
         assert!(world.describe("s0").await.is_ok());
         world.delete("s1", Some(7)).await.unwrap();
         let restore = crate::secrets::messages::RestoreSecretInput { secret_id: text("s1") };
@@ -87,7 +87,7 @@ async fn a_secret_that_changes_its_key_needs_the_old_one_no_more() {
     assert_eq!(value(&world, "s").await.unwrap(), "v3");
     let previous = world.get_version("s", None, Some("AWSPREVIOUS")).await.unwrap();
     assert_eq!(previous.value.plaintext().expose_secret(), b"v2");
-    // The version without a label stays where it was.
+    // The unlabelled version stays under the old key.
     let first = world.get_version("s", Some(&token("first")), None).await;
     assert_eq!(code(first), Some(ErrorCode::DecryptionFailure));
     let listed = keys_of_versions(&world, "s").await;
@@ -107,7 +107,7 @@ async fn a_secret_leaves_a_key_that_cannot_be_used_with_a_new_value_only() {
     let (old, new) = (new_key(&world).await, new_key(&world).await);
     under(&world, "s", &old.key_id).await.unwrap();
     disable(&world, &old.key_id).await.unwrap();
-    // Or it would show a key that its value is not under.
+    // Otherwise the secret would report a key that does not encrypt its value.
     assert_eq!(code(move_to(&world, "s", &new.key_id).await), Some(ErrorCode::DecryptionFailure));
     assert_eq!(world.describe("s").await.unwrap().kms_key_id, Some(old.key_id.clone()));
     let update = UpdateSecretInput {
@@ -119,7 +119,7 @@ async fn a_secret_leaves_a_key_that_cannot_be_used_with_a_new_value_only() {
     };
     world.write::<UpdateSecret>(update).await.unwrap();
     assert_eq!(value(&world, "s").await.unwrap(), "two");
-    // The secret's own key is not another one, though the version before is under a key that cannot be used.
+    // Passing the secret's current key is not a key change, even though the previous version is under an unusable key.
     let same = UpdateSecretInput {
         secret_id: text("s"),
         client_request_token: text(&token("same")),

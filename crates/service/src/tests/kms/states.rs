@@ -1,4 +1,4 @@
-//! Keys themselves: what each operation does in each of their states.
+//! Tests of each KMS operation in each key state.
 
 use super::*;
 
@@ -47,7 +47,7 @@ async fn a_key_is_of_one_region() {
     assert_eq!(code(encrypt(&world, &key.key_id, &[]).await), Some(ErrorCode::NotFound));
 }
 
-/// The table of key states, as `(operation, enabled, disabled, pending deletion)`.
+/// Each row is `(operation, [enabled, disabled, pending deletion])`.
 #[tokio::test]
 async fn operations_keep_to_the_table_of_key_states() {
     const OK: Option<ErrorCode> = None;

@@ -1,4 +1,4 @@
-//! The audit trail has a record of each request, and nothing secret leaves without one.
+//! Tests that every request is audited and that no secret is returned without an audit record.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -26,9 +26,9 @@ use crate::tests::support::world::{
     ACCESS_KEY, ACCESS_KEY_SECRET, START, World, caller, operation, signed, text, token,
 };
 
-/// A trail that cannot write.
+/// An audit trail whose writes fail.
 struct Full {
-    /// Tells whether the trail knows it beforehand.
+    /// Whether `ready` reports the failure in advance.
     is_known: AtomicBool,
 }
 
@@ -90,13 +90,13 @@ async fn without_a_record_no_value_leaves_and_nothing_is_changed() {
     let before = world.cluster.lock().proposals;
     is_told(world.put("db", &token("v2"), "two", &[]).await.unwrap_err(), ErrorCode::ServiceUnavailable);
     assert_eq!(world.cluster.lock().proposals, before);
-    // A change that was made before the disk was full is not called unmade.
+    // A change that committed before the trail reported a full disk must not be reported as failed.
     full.is_known.store(false, Ordering::Relaxed);
     is_told(world.put("db", &token("v3"), "three", &[]).await.unwrap_err(), ErrorCode::OutcomeUnknown);
     assert_eq!(world.cluster.lock().proposals, before + 1);
 }
 
-/// A trail whose process ends before it records the ends of requests.
+/// An audit trail whose process crashes after writing intent records and before writing outcomes.
 struct CutOff(NodeTrail);
 
 impl Trail for CutOff {
@@ -125,7 +125,7 @@ impl Trail for CutOff {
     }
 }
 
-/// The trail of the node on its disk.
+/// Opens the node's on-disk audit trail.
 fn on_disk(dir: &Path, world: &World) -> NodeTrail {
     let options = TrailOptions {
         segment_bytes: 256 << 10,
@@ -158,7 +158,7 @@ async fn a_read_that_a_crash_cut_off_has_one_record_with_its_caller_and_its_secr
         limit: 50,
     };
     for start in 1..=3 {
-        // The one before lets go of its files first.
+        // Drop the previous trail first, so that it releases its files.
         people.world.pipeline.recording.trail = people.world.trail.clone();
         let trail = Arc::new(on_disk(dir.path(), &people.world));
         people.world.pipeline.recording.trail = trail.clone();
@@ -197,7 +197,7 @@ async fn a_record_says_who_has_read_which_version_of_what_and_why() {
     let decision = record.decision.unwrap();
     assert!(decision.is_allowed && decision.policy.as_deref() == Some("own"), "{decision:?}");
 
-    // Denied by name, and found by its ARN all the same.
+    // A request by name that is denied can still be found by the secret's ARN.
     people.allow_all(r#"{"Sid":"NoProd","Effect":"Deny","Action":"*","Resource":"*"}"#);
     people.get("prod/db").await.unwrap_err();
     let denied = last(&people.world);
@@ -224,7 +224,7 @@ async fn a_change_is_recorded_with_what_it_made_and_without_the_value() {
 async fn the_deletion_of_versions_has_events_of_its_own() {
     let world = World::new();
     world.create("db", Some("one")).await.unwrap();
-    // Only a deletion that begins or is cancelled is told of.
+    // Only the start and the cancellation of a deletion emit an event; repeated requests do not.
     for _ in 0..2 {
         world.delete("db", Some(7)).await.unwrap();
     }
@@ -295,7 +295,7 @@ async fn a_request_that_is_not_read_is_recorded_by_its_operation() {
         .refuse::<()>(operation::<RetryRotationInput>(), Action::RotateSecret, &world.caller, error)
         .await
         .unwrap_err();
-    // Its permission is that of RotateSecret.
+    // The record names the operation, although it is authorized as RotateSecret.
     assert_eq!(last(&world).action, "secretsmanager:RetryRotation");
     world.caller = caller(signed(ACCESS_KEY, b"wrong"), "us-east-1");
     world.write::<RetryRotation>(RetryRotationInput { secret_id: text("db") }).await.unwrap_err();
@@ -354,7 +354,7 @@ async fn look_up(people: &People, change: impl FnOnce(&mut LookupEventsInput)) -
     people.read::<LookupEvents>(input).await.map(|events| answer(&events))
 }
 
-/// Ids of events, and the token of the next page.
+/// Event IDs and the token for the next page.
 type Answer = (Vec<String>, Option<String>);
 
 fn answer(events: &dyn Output) -> Answer {

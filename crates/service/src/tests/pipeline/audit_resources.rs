@@ -33,7 +33,7 @@ fn names(record: &Record) -> Vec<&str> {
     record.resources.iter().filter_map(|resource| resource.name.as_deref()).collect()
 }
 
-/// Sets every text of an input to `value`.
+/// Sets every string field of an input to `value`.
 fn fill(message: &Message, input: &mut dyn Input, value: &str) {
     for (place, field) in message.fields.iter().enumerate() {
         match input.slot(place).unwrap() {

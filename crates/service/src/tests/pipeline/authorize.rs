@@ -1,4 +1,4 @@
-//! Policies decide on every request: those of the caller and of the object.
+//! Tests that identity-based and resource-based policies authorize every request.
 
 use state::{Command, IdentityChange, PolicyRef};
 use types::{AccessKeyId, ApiError, ErrorCode, IdentityKind, PolicyName, SessionName};
@@ -84,7 +84,7 @@ async fn who_may_not_see_a_secret_is_not_told_whether_it_is_there() {
     let (there, gone) = answers(&people).await;
     assert_eq!(there.unwrap().replace("there", "gone!"), gone.unwrap());
 
-    // A pattern with the suffix speaks of secrets that are there, one with a star of all.
+    // A pattern for the random suffix matches only existing secrets, whereas `*` matches any name.
     people.allow("secretsmanager:GetSecretValue", &arn("there-??????"));
     people.get("there").await.unwrap();
     people.allow("secretsmanager:GetSecretValue", &arn("gone-??????"));
@@ -162,7 +162,7 @@ async fn a_batch_reads_what_the_caller_may_read_and_says_why_not_of_the_rest() {
     assert_eq!(errors.len(), 2);
 }
 
-/// One statement, one request that has its condition, and one that has not.
+/// Generates one test per condition, with one request that satisfies it and one that does not.
 macro_rules! conditions {
     ($($name:ident: $condition:literal, $with:expr, $without:expr;)+) => {$(
         #[tokio::test]
@@ -349,7 +349,7 @@ async fn a_secrets_policy_gives_and_takes_beside_those_of_the_caller() {
     };
     people.secret_policy("db", &statement("Allow", ann)).await.unwrap();
     people.get("db").await.unwrap();
-    // The account is only trusted with deciding.
+    // Naming the account only delegates the decision to its identity policies.
     people.secret_policy("db", &statement("Allow", r#"{"AWS":"123456789012"}"#)).await.unwrap();
     assert!(denied(people.get("db").await).is_some());
     people.allow("secretsmanager:*", "*");
@@ -358,7 +358,7 @@ async fn a_secrets_policy_gives_and_takes_beside_those_of_the_caller() {
     let refused = denied(people.get("db").await).unwrap();
     assert!(refused.ends_with("with an explicit deny in a resource-based policy"), "{refused}");
 
-    // A namesake is another user.
+    // A new user with the same name is a different principal.
     people.secret_policy("db", &statement("Allow", ann)).await.unwrap();
     people
         .change(IdentityChange::DeleteInlinePolicy { of: people.user, name: PolicyName::parse("own").unwrap() })
@@ -517,7 +517,7 @@ async fn keys_of_access_that_are_unknown_inactive_or_wrong() {
     assert_eq!(inactive.code, ErrorCode::UnrecognizedClient);
 }
 
-/// The second effect of a request needs its own permission.
+/// A request's side effect needs its own permission.
 #[tokio::test]
 async fn who_makes_something_with_tags_may_tag_it() {
     let people = People::new();
@@ -565,7 +565,7 @@ async fn who_makes_something_with_tags_may_tag_it() {
     }
     people.allow("*", "*");
     assert_eq!(made(&people, tags()).await, [const { None }; 5]);
-    // As AWS's own examples let people tag keys.
+    // This is how AWS's example policies allow tagging keys.
     people.allow_all(
         r#"{"Effect":"Allow","Action":"kms:CreateKey","Resource":"*"},
         {"Effect":"Allow","Action":"kms:TagResource","Resource":"arn:aws:kms:*:123456789012:key/*",
@@ -604,7 +604,7 @@ async fn a_secret_is_not_made_in_a_region_where_its_maker_may_not_replicate_or_d
         assert!(refusal.contains(denies) && !refusal.contains("secret:db"), "{refusal}");
     }
     people.allow("*", "*");
-    // A decision whose policy changes meanwhile is made again.
+    // The request is authorized again if the policy changes concurrently.
     let namespace = types::Namespace {
         region: crate::tests::support::world::region("eu-central-1"),
         ..crate::tests::support::world::home()

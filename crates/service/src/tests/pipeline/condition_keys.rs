@@ -1,4 +1,4 @@
-//! A decision uses the current tags of a secret where policies look at them.
+//! Authorization uses a secret's current tags whenever a policy tests them.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const BLUE: &str = r#"{"Effect":"Allow","Action":"secretsmanager:*","Resource":"
     "Condition":{"StringEquals":{"aws:ResourceTag/team":"${aws:PrincipalTag/team}"}}},
     {"Effect":"Allow","Action":"conclave:StaleRead","Resource":"*"}"#;
 
-/// A secret of the blue team, whose member the user is.
+/// Creates a secret tagged for the blue team, to which the user belongs.
 async fn of_the_blue_team() -> (People, impl Fn(&str) -> Command) {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
@@ -36,7 +36,7 @@ async fn nothing_is_written_on_a_tag_that_is_gone() {
     let red = tag("red");
     people.world.before_next_proposal(move |cluster| drop(cluster.commit(red).unwrap()));
     assert!(denied(people.put_value("db", "third").await).is_some());
-    // A change of tags voids nothing for a caller whose policies do not ask for them.
+    // A tag change does not invalidate the write of a caller whose policies do not test tags.
     people.allow("secretsmanager:*", "*");
     let (proposals, blue) = (people.world.cluster.lock().proposals, tag("blue"));
     people.world.before_next_proposal(move |cluster| drop(cluster.commit(blue).unwrap()));
@@ -71,7 +71,7 @@ async fn nor_does_it_pass_by_what_the_secret_itself_denies() {
     people.world.lag();
     people.world.cluster.lock().commit(tag("red")).unwrap();
     assert_eq!(people.get("db").await.unwrap_err().code, ErrorCode::AccessDenied);
-    // Nor is a batch a way round it.
+    // A batch read cannot bypass the deny either.
     people.world.lag();
     people.world.cluster.lock().commit(tag("blue")).unwrap();
     let batch = || BatchGetSecretValueInput { secret_id_list: Some(vec!["db".to_owned()]), ..Default::default() };
@@ -82,7 +82,7 @@ async fn nor_does_it_pass_by_what_the_secret_itself_denies() {
     assert_eq!(refused[0].error.code, ErrorCode::AccessDenied);
 }
 
-/// The aliases of a key are asked for like its tags.
+/// Key aliases are tracked for conditions in the same way as tags.
 #[tokio::test]
 async fn nothing_is_written_under_a_key_whose_new_alias_closes_it() {
     let people = People::new();

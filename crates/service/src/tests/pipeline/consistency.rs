@@ -1,4 +1,4 @@
-//! Stale and lease reads: only where they are switched on, only for callers that may ask for them, and only for data.
+//! Tests that stale and lease reads must be enabled, need their own permission, and apply only to secret data.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ use crate::tests::support::world::{AGE, World, powerless_user, token, user_id};
 
 const STALE: &str = "stale; max-age=60";
 
-/// A node that is behind by the value `new` of the secret `s`, and a caller who asks for `consistency`.
+/// Returns a node that has not yet applied the value `new` of the secret `s`, with a caller that requests
+/// `consistency`.
 async fn behind(consistency: &str) -> World {
     let mut world = World::new();
     world.create_with("s", &token("v1"), Some("old")).await.unwrap();
@@ -56,7 +57,7 @@ async fn what_is_not_switched_on_is_refused_and_says_so() {
         let error = value(&world).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::InvalidRequest);
         assert!(error.message.contains("switched off") && error.message.contains(key), "{}", error.message);
-        // One does not switch the other on.
+        // Enabling one mode does not enable the other.
         world.pipeline.relaxed_reads = match consistency {
             "lease" => RelaxedReads { lease: false, ..switched_on() },
             _ => RelaxedReads { stale_max_age: None, ..switched_on() },
@@ -121,7 +122,7 @@ async fn every_read_of_secrets_may_be_stale_and_nothing_else() {
 
     let password = answer::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.unwrap();
     assert_eq!(password.age, None);
-    // Where nothing can be relaxed, nothing is refused either.
+    // An operation that has no relaxed mode ignores the header, even if the mode is disabled.
     world.pipeline.relaxed_reads = RelaxedReads::default();
     assert!(answer::<GetRandomPassword>(&world, GetRandomPasswordInput::default()).await.is_ok());
     world.put("s", &token("v3"), "newer", &[]).await.unwrap();

@@ -1,4 +1,4 @@
-//! The promises of the door: who may pass, on which state, and that each request is recorded.
+//! Guarantees of the request pipeline: who is admitted, which state a request sees, and that every request is audited.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ async fn who_is_not_known_does_not_come_in() {
     for (credential, code) in cases {
         world.caller = caller(credential, "us-east-1");
         assert_eq!(world.get("s").await.unwrap_err().code, code);
-        // A malformed request tells a stranger nothing else.
+        // An unauthenticated client gets the same error for a malformed request.
         assert_eq!(world.get("not a name").await.unwrap_err().code, code);
         assert_eq!(world.create("s", Some("one")).await.unwrap_err().code, code);
     }
@@ -109,7 +109,7 @@ async fn a_principal_without_permission_does_not_learn_what_exists() {
 async fn a_node_that_lags_serves_what_is_newer_than_its_state() {
     let mut world = World::without_bootstrap();
     world.lag();
-    // Root, keys and a secret come from other nodes.
+    // Root, the keys and a secret are all committed through other nodes.
     let bootstrap = crate::tests::support::world::bootstrap(&world.barrier);
     world.cluster.lock().commit(Command::Bootstrap(bootstrap)).unwrap();
     world.create("s", Some("one")).await.unwrap();
@@ -129,7 +129,7 @@ async fn a_node_that_lags_does_not_refuse_for_it() {
     let arn = world.create("s", Some("one")).await.unwrap().arn;
     world.delete("s", None).await.unwrap();
     world.lag();
-    // The secret is deleted and made again, elsewhere: what this node has would refuse a put.
+    // The secret is deleted and re-created through another node. This node's stale state would reject a put.
     {
         let mut replication = world.cluster.lock();
         replication.commit(force_delete(&arn)).unwrap();
@@ -159,7 +159,7 @@ async fn what_changed_since_the_plan_is_planned_again() {
     });
     let put = world.put("s", &token("v2"), "two", &[]).await.unwrap();
     assert_ne!(put.arn, old);
-    // Sealed for the new secret, so it opens there.
+    // The value was encrypted for the new secret, so it decrypts there.
     assert_eq!(world.get("s").await.unwrap().arn, put.arn);
 
     let gone = put.arn.clone();
@@ -187,7 +187,7 @@ async fn planning_again_has_an_end() {
     assert!(world.put("s", &token("v2"), "two", &[]).await.is_ok());
 }
 
-/// The trace that a change of one of root's credentials leaves.
+/// Marks root as modified at `index`, as a change to one of its credentials would.
 fn touch_root(record: Record, index: u64) -> Record {
     match record {
         Record::Cluster(cluster) => {
@@ -202,7 +202,7 @@ async fn a_changed_access_key_cannot_write_under_its_old_secret() {
     let mut world = World::new();
     world.create("s", Some("one")).await.unwrap();
     world.caller = caller(signed(ACCESS_KEY, ACCESS_KEY_SECRET), "us-east-1");
-    // Opens the old secret, which must not be used after the change.
+    // Caches the old secret key, which must not be used after the change.
     assert!(world.get("s").await.is_ok());
     world.lag();
     let other = seal_access_key(&world.barrier, b"another secret");
@@ -217,7 +217,7 @@ async fn a_changed_access_key_cannot_write_under_its_old_secret() {
             unchanged => touch_root(unchanged, index),
         });
     }
-    // This node does not know yet: it lets the request in, and `apply` does not let it through.
+    // This node has not seen the change yet, so it admits the request, but `apply` rejects it.
     let error = world.put("s", &token("v2"), "two", &[]).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::InvalidSignature);
     assert_eq!(world.state().secret_named(&home(), &types::SecretName::parse("s").unwrap()).unwrap().versions.len(), 1);
@@ -286,7 +286,7 @@ impl consensus::Clock for Midnight {
     }
 }
 
-/// A cluster that never answers.
+/// A cluster that never responds.
 #[derive(Clone)]
 struct Stalled;
 
@@ -332,7 +332,7 @@ async fn values_open_only_where_they_were_put() {
     let world = World::new();
     world.create_with("s", &token("v1"), Some("one")).await.unwrap();
     world.put("s", &token("v2"), "two", &[]).await.unwrap();
-    // The values of the two versions change places at rest.
+    // Swap the stored values of the two versions.
     let state = world.state();
     let versions: Vec<_> = state
         .records()

@@ -1,4 +1,4 @@
-//! The door's treatment of callers that ask for too much.
+//! Tests of rate limiting in the request pipeline.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,7 +18,7 @@ fn slow() -> Option<Rate> {
     Some(Rate { per_second: 1.try_into().unwrap(), burst: u32::try_from(BURST).unwrap().try_into().unwrap() })
 }
 
-/// A wrong signature that counts how often it is checked.
+/// An invalid signature that counts how often it is verified.
 struct Guess(AccessKeyId, Arc<AtomicUsize>);
 
 impl SignatureCheck for Guess {
@@ -73,7 +73,7 @@ async fn guesses_are_refused_before_they_are_checked() {
         assert_eq!(world.create("t", Some("one")).await.unwrap_err().code, ErrorCode::Throttling);
     }
     assert_eq!(checked.load(Ordering::Relaxed), BURST);
-    // The owner of the key comes from another address.
+    // The key's owner connects from another address.
     world.caller = caller(signed(ACCESS_KEY, ACCESS_KEY_SECRET), "us-east-1");
     world.caller.peer = Some([10, 0, 0, 9].into());
     assert!(world.get("s").await.is_ok());

@@ -1,4 +1,4 @@
-//! Rotations from their windows to their ends, under changing leaders and with failing steps.
+//! End-to-end rotation tests, with leader changes and failing steps.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ async fn a_secret_is_rotated_from_end_to_end() {
         stage.agrees(round).await;
         assert_eq!(stage.world.get("a").await.unwrap().version_id.as_str(), token(start));
     }
-    // The last one is a login with AWSCURRENT.
+    // The final step is a login with AWSCURRENT.
     assert_eq!(stage.rotator.steps()[..5], [&STEPS[..], &[Step::TestSecret]].concat());
     stage.settle().await;
     assert_eq!(stage.events.0.lock().unwrap()[..2], ["RotationStarted", "RotationSucceeded"]);
@@ -39,7 +39,7 @@ async fn a_window_that_has_come_rotates_once() {
     stage.world.pass_days(29);
     stage.settle().await;
     assert_eq!(stage.job().unwrap().task, RotationTask::Test);
-    // Somewhere in the first quarter of the day that it is due.
+    // The rotation starts at some point in the first quarter of its due day.
     stage.world.pass_days(2);
     let job = stage.until(|job| job.task == RotationTask::Rotate && !job.is_under_way()).await;
     assert!(job.until.is_some());
@@ -69,7 +69,7 @@ async fn a_step_is_tried_again_and_then_by_the_next_window_with_the_same_value()
     let failed = stage.until(|job| !job.is_under_way()).await;
     assert_eq!(failed.ended.unwrap().1, RotationResult::Failed);
     assert_eq!(&*failed.last_failure.unwrap().reason, "told to fail");
-    // AWSCURRENT is as it was, and what was made waits.
+    // AWSCURRENT is unchanged, and the new value is still pending.
     assert_eq!(stage.value().await, b"v1");
     let made = stage.world.get_version("a", None, Some("AWSPENDING")).await.unwrap().value;
     stage.world.pass_days(1);
@@ -97,13 +97,13 @@ async fn a_database_with_the_new_password_does_not_wait_for_the_next_window() {
 async fn a_leader_whose_clock_is_ahead_begins_nothing_and_stops_nothing() {
     let stage = Stage::new().await;
     stage.every(30).await;
-    // The clocks of the nodes that could lead, and not those of the quorum.
+    // Advance only the clocks of the nodes that can lead, not the quorum's.
     stage.world.pass_days_here(31);
     stage.settle().await;
     assert_eq!(stage.job().unwrap().task, RotationTask::Test);
     stage.agrees(1).await;
 
-    // A change that was stamped 400 days ahead counts as long past once the clock is right.
+    // Once the clock is corrected, a change stamped 400 days ahead counts as long past.
     let stage = Stage::new().await;
     stage.every(30).await;
     stage.world.set_leader_ahead(400);
@@ -164,7 +164,7 @@ async fn the_next_leader_goes_on_with_the_same_step_and_counts_no_failure() {
             stage.agrees(2).await;
             let calls = stage.rotator.calls.lock().unwrap().clone();
             assert!(calls.iter().all(|(_, version)| version.as_str() == token("one")), "{calls:?}");
-            // No step before it is done again.
+            // No earlier step is repeated.
             let first = calls.iter().position(|(called, _)| *called == step).unwrap();
             assert!(calls[first..].iter().all(|(called, _)| *called >= step || step == Step::FinishSecret));
         }
@@ -204,7 +204,7 @@ async fn a_test_tries_the_current_value_and_nothing_else() {
     assert_eq!(stage.rotator.steps(), [Step::TestSecret]);
     stage.agrees(1).await;
 
-    // The answer was lost, and the SDK asks again while the test is under way.
+    // The response was lost, and the SDK retries while the test is in progress.
     stage.rotator.then(Step::TestSecret, Act::HangBefore);
     for _ in 0..2 {
         let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("twice") };
@@ -249,7 +249,7 @@ async fn a_storm_of_leaders_ends_each_rotation_exactly_once() {
     }
 }
 
-/// One has changed its database, and a hundred others have been asked for, when the leader dies.
+/// When the leader dies, one rotation has changed its database and a hundred others are queued.
 #[tokio::test(start_paused = true)]
 async fn what_was_interrupted_does_not_wait_for_all_that_are_due() {
     let stage = Stage::new().await;
@@ -296,7 +296,7 @@ async fn without_further_tries_a_rotation_that_cannot_be_left_rests_all_the_same
     stage.agrees(2).await;
 }
 
-/// AWSCURRENT has moved, and the last login hangs.
+/// AWSCURRENT has moved, and the final login hangs.
 #[tokio::test(start_paused = true)]
 async fn a_rotation_that_another_follows_at_its_very_end_has_succeeded() {
     let stage = Stage::new().await;

@@ -1,4 +1,4 @@
-//! Rotations that stopped halfway: what people do then, and how the database and the secret come to agree again.
+//! Interrupted rotations: manual intervention, and how the database and the secret become consistent again.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ async fn another_hand_ends_a_rotation_in_the_middle() {
     tokio::time::sleep(2 * TIMEOUT).await;
     assert_eq!(stage.rotator.steps().len(), calls, "a rotation that was cancelled went on");
 
-    // The value that the rotation has set is not thrown away: the next request takes it up.
+    // The value that the rotation set is not discarded: the next request resumes with it.
     let taken_up = stage.world.write::<RotateSecret>(Stage::input("four")).await.unwrap();
     assert_eq!(taken_up.version_id.unwrap().as_str(), token("three"));
     assert_eq!(stage.ended().await, RotationResult::Succeeded);
@@ -76,7 +76,7 @@ async fn people_see_why_a_rotation_is_stuck_and_can_go_on_or_back() {
     assert_eq!(stage.ended().await, RotationResult::Succeeded);
     stage.agrees(2).await;
 
-    // The database has the new password, and is to have the old one again.
+    // The database has the new password, and the rollback must restore the old one.
     let before = stage.value().await;
     stage.fail_once("two").await;
     assert_ne!(stage.password(), before);
@@ -88,7 +88,7 @@ async fn people_see_why_a_rotation_is_stuck_and_can_go_on_or_back() {
     assert_eq!(stage.ended().await, RotationResult::Succeeded);
 }
 
-/// The database gets the new password when the secret has a value of a person's already.
+/// The database may get the new password after a user has already put a value in the secret.
 #[tokio::test(start_paused = true)]
 async fn a_value_that_comes_between_is_soon_in_force_again() {
     let stage = Stage::new().await;
@@ -124,7 +124,7 @@ async fn what_somebody_takes_back_is_not_begun_again_in_the_same_window() {
     assert_ne!(stage.value().await, b"v1");
 }
 
-/// The label is gone, so the rotation cannot go on, and no change of the rotation says so.
+/// Without the label the rotation cannot resume, and no change to the rotation job signals that.
 #[tokio::test(start_paused = true)]
 async fn a_label_that_is_taken_from_a_failed_rotation_leaves_the_schedule_alone() {
     let stage = Stage::new().await;
@@ -154,7 +154,7 @@ async fn a_way_back_that_has_failed_is_taken_again() {
     stage.ends(RotationResult::RolledBack).await;
     stage.has(b"v1").await;
 
-    // The label does not stay either when the secret gets another value meanwhile.
+    // The label is also removed if the secret gets another value during the rollback.
     stage.fail_once("two").await;
     stage.rotator.then(Step::SetSecret, Act::HangBefore);
     stage.roll_back().await;
@@ -166,7 +166,7 @@ async fn a_way_back_that_has_failed_is_taken_again() {
     stage.has(b"mine").await;
 }
 
-/// Rotation is switched off, but applications have the old password.
+/// Rotation is disabled, but applications still have the old password.
 #[tokio::test(start_paused = true)]
 async fn a_way_back_is_taken_again_though_the_secret_rotates_no_more() {
     let stage = Stage::new().await;
@@ -182,7 +182,7 @@ async fn a_way_back_is_taken_again_though_the_secret_rotates_no_more() {
     stage.has(b"v1").await;
 }
 
-/// A rotation that was at it too may have had the last word.
+/// A concurrent rotation step may have set the password last.
 #[tokio::test(start_paused = true)]
 async fn a_way_back_sets_the_value_again_when_its_test_fails() {
     let stage = Stage::new().await;
@@ -192,7 +192,7 @@ async fn a_way_back_sets_the_value_again_when_its_test_fails() {
     stage.roll_back().await;
     stage.until(|job| (job.task, job.step) == (RotationTask::RollBack, Step::TestSecret)).await;
     stage.rotator.set_password(&stage.arn(), &new);
-    // A caller that has not got the answer asks again.
+    // A caller that lost the response retries.
     stage.roll_back().await;
     stage.until(|job| job.failures == 1).await;
     stage.world.pass_minutes(2);
@@ -200,7 +200,7 @@ async fn a_way_back_sets_the_value_again_when_its_test_fails() {
     stage.has(b"v1").await;
 }
 
-/// The new schedule says when the next one is. But the database has a password that no application gets.
+/// The new schedule sets a later rotation time, but the database has a password that no application receives.
 #[tokio::test(start_paused = true)]
 async fn what_was_cancelled_halfway_goes_on_when_the_secret_is_to_rotate_again() {
     let stage = Stage::new().await;
@@ -231,7 +231,7 @@ async fn whoever_wants_a_rotation_retried_does_not_undo_what_was_put_back_meanwh
     stage.has(b"v1").await;
 }
 
-/// The user may not log in from here, say.
+/// For example, the database user may not be allowed to log in from this host.
 #[tokio::test(start_paused = true)]
 async fn a_way_back_whose_test_never_passes_fails() {
     let stage = Stage::new().await;
@@ -244,7 +244,7 @@ async fn a_way_back_whose_test_never_passes_fails() {
     assert_eq!(stage.job().unwrap().done.len(), 1);
 }
 
-/// Nothing else of the secret is in what the leader follows: it has no schedule.
+/// The secret has no schedule, so the leader has no other reason to track it.
 #[tokio::test(start_paused = true)]
 async fn what_a_deletion_has_interrupted_goes_on_after_it() {
     let stage = Stage::new().await;
@@ -264,7 +264,7 @@ async fn what_a_deletion_has_interrupted_goes_on_after_it() {
     stage.has(b"v1").await;
 }
 
-/// Without the label the password that is in force could be found only by the version's id.
+/// Without the label, the active password can be found only by its version ID.
 #[tokio::test(start_paused = true)]
 async fn whoever_has_taken_the_label_from_a_rotation_is_told_the_way_back() {
     let stage = Stage::new().await;
@@ -287,7 +287,7 @@ async fn what_was_put_back_while_rotations_were_cancelled_stays() {
     stage.hang_at_test("two").await;
     stage.cancel().await;
     stage.move_stage("AWSCURRENT", Some("one"), Some("first")).await;
-    // First the database gets back the password that applications have.
+    // The database must first be reset to the password that applications have.
     let refused = stage.world.write::<RotateSecret>(Stage::input("three")).await.unwrap_err();
     assert!(refused.message.starts_with("A previous rotation isn't complete."), "{refused:?}");
     stage.ends(RotationResult::RolledBack).await;
@@ -307,14 +307,14 @@ async fn a_former_value_that_comes_between_is_soon_in_force_again() {
     stage.has(b"v1").await;
 }
 
-/// The rotation is given up because of a newer value, not because a person wants no rotation.
+/// The rotation is abandoned because of a newer value, not because a user cancelled it.
 #[tokio::test(start_paused = true)]
 async fn what_is_given_up_for_a_newer_value_does_not_use_up_the_window() {
     let stage = Stage::new().await;
     stage.at("cron(0 12 * * ? *)").await;
     stage.fail_at_test("one").await;
     stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
-    // The window begins before the way back ends.
+    // The window opens before the rollback finishes.
     stage.world.pass_minutes(35);
     stage.ends(RotationResult::RolledBack).await;
     assert_eq!(stage.password(), b"mine");
@@ -339,7 +339,7 @@ async fn what_is_taken_back_at_its_very_end_has_not_succeeded() {
     stage.has(b"v1").await;
 }
 
-/// A request for a rotation may come to a node that has not seen the last value.
+/// A rotation request may reach a node that has not seen the latest value.
 #[tokio::test(start_paused = true)]
 async fn what_is_taken_up_again_by_mistake_does_not_undo_a_newer_value() {
     let stage = Stage::new().await;
@@ -349,13 +349,13 @@ async fn what_is_taken_up_again_by_mistake_does_not_undo_a_newer_value() {
     stage.world.put("a", &token("mine"), "mine", &[]).await.unwrap();
     stage.rotate("two").await;
     assert_eq!(stage.job().unwrap().token.as_str(), token("one"), "the node was not behind");
-    // With the barrier it is abreast again.
+    // The read barrier brings the node up to date.
     assert_eq!(stage.value().await, b"mine");
     stage.ends(RotationResult::RolledBack).await;
     stage.has(b"mine").await;
 }
 
-/// The rotation would have gone on by itself.
+/// The rotation would otherwise have resumed automatically.
 #[tokio::test(start_paused = true)]
 async fn a_rotation_that_has_failed_does_not_undo_what_somebody_does_after_it() {
     let stage = Stage::new().await;

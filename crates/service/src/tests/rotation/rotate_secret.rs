@@ -1,4 +1,4 @@
-//! RotateSecret and CancelRotateSecret, with a function that can be invoked and without.
+//! Tests of RotateSecret and CancelRotateSecret, with and without an invocable rotation function.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:known";
 const NOT_INVOKED: &str = "Secrets Manager cannot invoke the specified Lambda function. Ensure that the function policy \
                            grants access to the principal secretsmanager.amazonaws.com.";
 
-/// One function, of one namespace.
+/// A single rotation function in a single namespace.
 #[derive(Debug)]
 struct One;
 
@@ -39,14 +39,14 @@ impl RotationFunctions for One {
     }
 }
 
-/// The rotator is never called: these tests have no leader.
+/// The rotator is never invoked, because these tests have no leader.
 impl Rotator for One {
     fn invoke<'a>(&'a self, _: &'a Invocation, _: &'a dyn Store) -> Answering<'a, ()> {
         Box::pin(std::future::ready(Ok(())))
     }
 }
 
-/// A world with the secret `a`, whose value is `v1`, that knows the function.
+/// Returns a world with the function registered and the secret `a`, whose value is `v1`.
 async fn world() -> World {
     let mut world = World::new();
     world.pipeline.extensions.insert(RotationState::new(Arc::new(One)));
@@ -136,7 +136,7 @@ async fn a_rotation_goes_from_the_placeholder_to_the_current_version() {
     assert_eq!(description.rotation, Some(configured.clone()));
     assert_eq!(description.version_ids_to_stages.len(), 2);
 
-    // Rotation functions depend on these.
+    // Rotation functions rely on these responses.
     let missing = refused(world.get_version("a", Some(&version), Some("AWSPENDING")).await);
     assert_eq!(missing.0, ErrorCode::ResourceNotFound);
     assert_eq!(world.get("a").await.unwrap().version_id.as_str(), token("first"));
@@ -162,7 +162,7 @@ async fn a_rotation_goes_from_the_placeholder_to_the_current_version() {
     assert_eq!(ended.last_rotated_date.map(Timestamp::start_of_day), Some(day(2)));
     assert_eq!(ended.next_rotation_date, Some(Timestamp::from_millis(day(33).as_millis() - 1_000)));
 
-    // Function and rules stay.
+    // The function and the rules are retained.
     let next = RotateSecretInput { rotation_lambda_arn: None, ..input("r2", None) };
     world.write::<RotateSecret>(next).await.unwrap();
     assert_eq!(rotation(&world).await, Some(ended));
@@ -180,7 +180,7 @@ async fn rules_are_echoed_with_the_days_that_follow_from_them() {
     assert_eq!(rotation(&world).await.unwrap().rules, Some(rules));
     let listed = world.read::<ListSecrets>(ListSecretsInput::default()).await.unwrap().secrets;
     assert_eq!(listed[0].rotation, rotation(&world).await);
-    // 2024-09-24; a client that sends back what it was shown is told so.
+    // Today is 2024-09-24. A client that sends back both the expression and the derived days gets an error.
     configure(&world, expression("cron(0 16 1,15 * ? *)", Some("2h"))).await;
     let description = rotation(&world).await.unwrap();
     assert_eq!(description.rules.unwrap().automatically_after_days, 7);
@@ -194,10 +194,10 @@ async fn rules_are_echoed_with_the_days_that_follow_from_them() {
     assert_eq!(refusal, (ErrorCode::InvalidParameter, message));
 }
 
-/// The dates come from a program in Python that looks at one hour after the other.
+/// The expected dates come from a Python script that checks every hour in turn.
 #[tokio::test]
 async fn every_form_of_a_schedule_shows_the_date_that_a_calendar_gives() {
-    // On Tuesday, 2024-09-24, at 11:18.
+    // It is Tuesday, 2024-09-24, 11:18.
     for (schedule, duration, expected) in [
         ("rate(4 hours)", None, "2024-09-24T12:59:59Z"),
         ("rate(10 hours)", Some("2h"), "2024-09-24T21:59:59Z"),
@@ -284,7 +284,7 @@ async fn what_is_wrong_with_a_request_is_said_in_the_order_of_aws() {
     let role = RotateSecretInput { external_secret_rotation_role_arn: text("short"), ..input("r", None) };
     assert_eq!(refused(rotate(role).await).0, ErrorCode::Validation);
 
-    // The token before existence, existence before what the rules mean.
+    // The token is checked first, then the secret's existence, then the meaning of the rules.
     let no_token = RotateSecretInput { secret_id: text("b"), client_request_token: None, ..input("r", None) };
     let message = "You must provide a ClientRequestToken value. We recommend a UUID-type value.".to_owned();
     assert_eq!(refused(rotate(no_token).await), (ErrorCode::InvalidParameter, message));
@@ -318,13 +318,13 @@ async fn a_replica_is_rotated_by_its_primary_and_by_nobody_else() {
     let not_here =
         "Operation not permitted on a replica secret. Call must be made in primary secret's region.".to_owned();
     let refusal = (ErrorCode::InvalidParameter, not_here);
-    // Also with the token of the rotation that is under way, and with a function that is none of this region.
+    // This holds even with the token of the rotation in progress, and with a function from another region.
     for token in ["r1", "r2"] {
         assert_eq!(refused(world.write::<RotateSecret>(input(token, Some(days(7)))).await), refusal);
     }
     let cancel = CancelRotateSecretInput { secret_id: text("a") };
     assert_eq!(refused(world.write::<CancelRotateSecret>(cancel).await), refusal);
-    // The version that the rotation has made so far is there, and nothing of the rotation itself.
+    // The replica shows the rotation's pending version, but not the rotation itself.
     let pending = world.get_version("a", Some(&token("r1")), Some("AWSPENDING")).await.unwrap();
     assert_eq!(pending.value.plaintext().expose_secret(), b"v2");
     assert_eq!(rotation(&world).await, None);
@@ -341,7 +341,7 @@ async fn a_replica_is_rotated_by_its_primary_and_by_nobody_else() {
     world.caller.region = region("eu-central-1");
     assert_eq!(world.get("a").await.unwrap().value.plaintext().expose_secret(), b"v2");
 
-    // As a secret of its own it has no rotation, and a function would have to be one of its region.
+    // After promotion the secret has no rotation, and would need a function from its own region.
     let stop = StopReplicationToReplicaInput { secret_id: text("a") };
     world.write::<StopReplicationToReplica>(stop).await.unwrap();
     assert_eq!(rotation(&world).await, None);

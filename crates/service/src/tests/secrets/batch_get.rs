@@ -1,4 +1,4 @@
-//! The promises of BatchGetSecretValue.
+//! Tests for BatchGetSecretValue.
 
 use types::{ErrorCode, limits};
 

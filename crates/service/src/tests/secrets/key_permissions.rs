@@ -1,4 +1,4 @@
-//! Callers who may not use a secret's key cannot have its value used in any way.
+//! Tests that a caller without access to a secret's KMS key cannot have the value used indirectly.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ const NO_KEY: &str = "Access to KMS is not allowed";
 const WITHOUT_KEYS: &str = r#"{"Effect":"Allow","Action":["secretsmanager:*","conclave:*"],"Resource":"*"}"#;
 const WITH_KEYS: &str = r#"{"Effect":"Allow","Action":["secretsmanager:*","conclave:*","kms:*"],"Resource":"*"}"#;
 
-/// A rotator for PostgreSQL.
+/// Returns the input for a built-in PostgreSQL rotator.
 pub(crate) fn built_in(name: &str, master_secrets: Vec<String>) -> CreateRotatorInput {
     let built_in = BuiltInInput {
         database: text("postgres"),
@@ -94,7 +94,7 @@ async fn a_rotator_is_tried_with_a_secret_only_for_who_may_read_it() {
     cluster.lock().commit(crate::tests::support::principals::command(without_secret)).unwrap();
     assert!(denied(tried().await).unwrap().contains("secretsmanager:GetSecretValue"));
     cluster.lock().commit(crate::tests::support::principals::command(with_both)).unwrap();
-    // The value is tried, and turns out to be no login.
+    // The value is used, but is not a database login.
     assert!(tried().await.unwrap().unwrap_err().contains("JSON"));
 }
 
@@ -123,10 +123,10 @@ async fn the_cluster_rotates_only_for_who_may_use_the_key() {
     for immediately in [true, false] {
         assert_eq!(denied(rotate(&pg, immediately).await).as_deref(), Some(NO_KEY));
     }
-    // A function reads and writes with keys of its own. But the test of a configuration begins with a copy of the
+    // A custom function reads and writes with its own credentials, but a configuration test starts by copying the
     // value.
     assert_eq!(denied(rotate(&own, false).await).as_deref(), Some(NO_KEY));
-    // A rotation writes too.
+    // A rotation also writes.
     let only_read = r#"{"Effect":"Allow","Action":["secretsmanager:*","kms:Decrypt"],"Resource":"*"}"#;
     people.allow_all(only_read);
     assert_eq!(denied(rotate(&pg, true).await).as_deref(), Some(NO_KEY));

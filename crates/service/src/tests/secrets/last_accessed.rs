@@ -1,4 +1,4 @@
-//! The promises of LastAccessedDate.
+//! Tests of LastAccessedDate.
 
 use futures_util::future::join_all;
 use types::{ErrorCode, Timestamp, limits};
@@ -16,7 +16,7 @@ impl World {
         self.describe(id).await.unwrap().last_accessed_date
     }
 
-    /// The dates of all versions of `s`.
+    /// Returns the LastAccessedDate of each version of `s`.
     async fn version_dates(&self) -> Vec<Option<Timestamp>> {
         let input = ListSecretVersionIdsInput {
             secret_id: text("s"),
@@ -28,7 +28,7 @@ impl World {
     }
 }
 
-/// `s`, with `v1` behind `v2`.
+/// Creates `s` with the versions `v1` and `v2`, in that order.
 async fn two_versions() -> World {
     let world = World::new();
     world.create_with("s", &token("v1"), Some("one")).await.unwrap();
@@ -90,7 +90,7 @@ async fn a_read_is_answered_without_a_quorum_and_without_an_answer() {
     world.get("s").await.unwrap();
     assert_eq!(world.date("s").await, None);
     drop(held);
-    // The same round is still under way, or a new one is made.
+    // This read either joins the round in flight or starts a new one.
     world.get("s").await.unwrap();
     assert_eq!(world.date("s").await, Some(day(0)));
 }
@@ -103,7 +103,7 @@ async fn reads_that_wait_share_one_command_of_a_bounded_size() {
         world.create(name, Some("v")).await.unwrap();
     }
     let before = world.proposals();
-    // The first one makes the first round, and all others want to be in the second.
+    // The first read starts the first round, and all the others queue for the second.
     join_all(names.iter().flat_map(|name| [world.get(name), world.get(name)])).await.into_iter().for_each(|got| {
         got.unwrap();
     });

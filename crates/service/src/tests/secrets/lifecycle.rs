@@ -1,4 +1,4 @@
-//! The promises of the operations on a secret.
+//! Tests of the basic operations on a secret.
 
 use types::{ApiError, ErrorCode, StagingLabel};
 
@@ -106,7 +106,7 @@ async fn labels_move_as_values_are_put() {
     let shown: Vec<_> =
         description.version_ids_to_stages.iter().map(|(id, stages)| (id.as_str().to_owned(), labels(stages))).collect();
     assert_eq!(shown, [(token("v2"), vec!["AWSPREVIOUS"]), (token("v3"), vec!["AWSCURRENT"])]);
-    // Without a label, but there.
+    // The first version has lost its label but still exists.
     let first = world.get_version("s", Some(&token("v1")), None).await.unwrap();
     assert_eq!((string(&first.value), first.version_stages.len()), ("one", 0));
 }

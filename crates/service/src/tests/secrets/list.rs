@@ -1,4 +1,4 @@
-//! The promises of ListSecrets.
+//! Tests of ListSecrets.
 
 use types::{ErrorCode, limits};
 
@@ -35,7 +35,7 @@ fn copy(input: &ListSecretsInput) -> ListSecretsInput {
     }
 }
 
-/// All pages of a listing, each of at most `size`.
+/// Returns all pages of a listing, with at most `size` entries each.
 async fn pages(world: &World, input: &ListSecretsInput, size: i64) -> Vec<Vec<String>> {
     let mut pages = Vec::new();
     let mut next_token = None;
@@ -51,7 +51,7 @@ async fn pages(world: &World, input: &ListSecretsInput, size: i64) -> Vec<Vec<St
     }
 }
 
-/// `c a e b d`, made in that order and then changed in the order `a b c d e`.
+/// Creates secrets in the order `c a e b d`, then modifies them in the order `a b c d e`.
 async fn five() -> World {
     let world = World::new();
     for name in ["c", "a", "e", "b", "d"] {
@@ -74,7 +74,7 @@ async fn every_order_pages_through_everything_once() {
         (sorted("name", "desc"), ["e", "d", "c", "b", "a"]),
         (sorted("last-changed-date", "asc"), ["a", "b", "c", "d", "e"]),
         (sorted("last-changed-date", "desc"), ["e", "d", "c", "b", "a"]),
-        // Never read, so all are equal here, and creation decides.
+        // No secret has been read, so creation order breaks the tie.
         (sorted("last-accessed-date", "asc"), ["c", "a", "e", "b", "d"]),
         (sorted("last-accessed-date", "desc"), ["d", "b", "e", "a", "c"]),
     ];
@@ -114,7 +114,7 @@ async fn a_page_ends_before_it_is_too_large_for_clients() {
         assert_eq!(all, expected, "{order:?}");
     }
 
-    // White space in a policy does not count for its quota.
+    // Whitespace does not count toward a policy's size quota.
     let principal = format!(r#"{{"AWS":"arn:aws:iam::{}:root"}}"#, account());
     let statement = format!(r#"{{"Effect":"Allow","Principal":{principal},"Action":"sts:AssumeRole"}}"#);
     let trust = format!(r#"{{"Version":"2012-10-17","Statement":{statement}{:30000}}}"#, "");
@@ -218,13 +218,13 @@ async fn one_call_looks_at_a_bounded_number_of_secrets() {
         }
     }
     let last = format!("s{:05}", limits::LIST_SCAN_ENTRIES);
-    // A filter that only the last one matches and that is no prefix to start from.
+    // This filter matches only the last secret and offers no prefix to seek to.
     let words = vec![FilterInput { key: Some("all".to_owned()), values: Some(vec![last.clone()]) }];
     for sort_by in ["created-date", "name"] {
         let input = ListSecretsInput { filters: Some(words.clone()), ..sorted(sort_by, "asc") };
         assert_eq!(pages(&world, &input, 100).await, [vec![], vec![last.clone()]], "{sort_by}");
     }
-    // In no order does it take more looks to find what has a prefix than there are such names.
+    // In every sort order, a prefix filter scans only the names with that prefix.
     for sort_by in ["name", "created-date", "last-changed-date", "last-accessed-date"] {
         for order in ["asc", "desc"] {
             let by_prefix = ListSecretsInput { filters: named(&last), ..sorted(sort_by, order) };
@@ -239,14 +239,14 @@ async fn one_call_looks_at_a_bounded_number_of_secrets() {
             assert_eq!(found, (9_990..10_000).map(|number| format!("s{number:05}")).collect::<Vec<_>>());
         }
     }
-    // A prefix of them all is walked in the order of creation.
+    // A prefix that matches every secret is scanned in creation order.
     let mut broad = words.clone();
     broad.extend(named("s").unwrap());
     let by_broad_prefix = ListSecretsInput { filters: Some(broad), ..sorted("created-date", "asc") };
     assert_eq!(pages(&world, &by_broad_prefix, 100).await, [vec![], vec![last.clone()]]);
     let by_change = ListSecretsInput { filters: Some(words), ..sorted("last-changed-date", "asc") };
     assert_eq!(pages(&world, &by_change, 100).await, [vec![], vec![last.clone()]]);
-    // The order that was made for this follows the changes.
+    // The sort order built for that listing reflects later changes.
     world.put("s05000", &token("v2"), "two", &[]).await.unwrap();
     world.force_delete(&last).await.unwrap();
     let newest = ListSecretsInput { max_results: Some(2), ..sorted("last-changed-date", "desc") };

@@ -1,4 +1,4 @@
-//! Listings that are more work than a request may be.
+//! Tests of listings that exceed the per-request step budget.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ async fn world() -> World {
     world
 }
 
-/// Lists with so many steps.
+/// Lists secrets with a budget of `steps`.
 async fn list(world: &World, steps: u64, input: ListSecretsInput) -> Result<ListSecretsOutput, ApiError> {
     let mut record = world.pipeline.open_record(Action::ListSecrets, &world.caller);
     let mut ctx = world.pipeline.view_past_barrier(&world.caller, &mut record).await?;

@@ -1,4 +1,4 @@
-//! The quotas of secrets: a request up to the quota succeeds, and one more is refused and changes nothing.
+//! Tests of secret quotas: a request at the quota succeeds, and one beyond it is rejected without effect.
 
 use api::cluster::{ListQuotasInput, SetQuotaInput};
 use types::{ApiError, ErrorCode, limits};
@@ -14,7 +14,7 @@ use crate::secrets::{
 };
 use crate::tests::support::world::{World, bytes, text, token};
 
-/// A world with the secret `s`, whose value is `one`.
+/// Returns a world with the secret `s`, whose value is `one`.
 async fn world() -> World {
     let world = World::new();
     world.create("s", Some("one")).await.unwrap();
@@ -33,7 +33,7 @@ async fn a_value_has_so_many_bytes_whatever_its_characters() {
     let ascii = "v".repeat(limits::SECRET_VALUE_BYTES);
     world.put("s", &token("two bytes each"), &two_bytes_each, &[]).await.unwrap();
     world.put("s", &token("one byte each"), &ascii, &[]).await.unwrap();
-    // The model counts characters.
+    // AWS's API model counts characters, so this value passes validation.
     is_refused(world.put("s", &token("p1"), &(two_bytes_each + "v"), &[]).await, ErrorCode::LimitExceeded);
     is_refused(world.put("s", &token("p2"), &(ascii.clone() + "v"), &[]).await, ErrorCode::Validation);
     let binary = |start: &str, value: &str| UpdateSecretInput {
@@ -52,7 +52,7 @@ async fn names_descriptions_and_tokens_have_so_many_characters() {
     let world = World::new();
     let create = |name: usize, description: usize, token: usize| CreateSecretInput {
         name: text(&"n".repeat(name)),
-        // More bytes, and more of UTF-16, than characters.
+        // Each character takes several UTF-8 bytes and two UTF-16 code units.
         description: text(&"\u{1f600}".repeat(description)),
         client_request_token: text(&"t".repeat(token)),
         secret_string: bytes("one"),
@@ -89,7 +89,7 @@ async fn a_secret_has_so_many_versions_of_a_day_and_then_old_ones_go() {
     assert!(past.message.contains(&format!("accepted from {accepted} on")), "{}", past.message);
     assert!(past.message.contains("cluster set-quota versions-per-secret"), "{}", past.message);
     assert_eq!(world.state().find(&crate::tests::support::world::home(), &secret_id()).unwrap().versions.len(), 100);
-    // A repetition makes no version.
+    // A retry creates no version.
     world.put("s", &token("v1"), "more", &[]).await.unwrap();
 
     let hours = limits::YOUNG_VERSION_AGE.as_secs() / 3_600;
@@ -113,12 +113,12 @@ async fn a_request_and_a_secret_have_so_many_labels() {
     let labels: Vec<String> = (0..=limits::STAGING_LABELS_PER_REQUEST).map(|number| format!("l{number}")).collect();
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
     is_refused(world.put("s", &token("v2"), "two", &labels).await, ErrorCode::Validation);
-    // AWSCURRENT, on the first version, takes no place.
+    // AWSCURRENT, on the first version, does not count toward the quota.
     let all = limits::STAGING_LABELS_PER_SECRET;
     let put = world.put("s", &token("v2"), "two", &labels[..all]).await.unwrap();
     assert_eq!(put.version_stages.len(), all);
     is_refused(world.put("s", &token("v3"), "three", &["more"]).await, ErrorCode::LimitExceeded);
-    // Labels that move are no more of them.
+    // Moving labels does not increase their number.
     world.put("s", &token("v3"), "three", &labels[..all]).await.unwrap();
 
     let longest = "l".repeat(limits::STAGING_LABEL_CHARS);
@@ -138,7 +138,7 @@ async fn a_secret_has_so_many_tags_however_they_come() {
     is_refused(tagged(tags(most - 1, most + 1)).await, ErrorCode::InvalidRequest);
     tagged(tags(most - 1, most)).await.unwrap();
     is_refused(tagged(tags(most, most + 1)).await, ErrorCode::InvalidRequest);
-    // Other values of the same keys are no more tags.
+    // Overwriting existing keys does not increase the number of tags.
     tagged(tags(0, most)).await.unwrap();
     assert_eq!(world.describe("s").await.unwrap().tags.map(|tags| tags.len()), Some(most));
 
@@ -249,13 +249,13 @@ async fn a_region_has_so_many_characters_and_is_replicated_to_once() {
         force_overwrite_replica_secret: None,
     };
     let region = |chars: usize| format!("{}-1", "a".repeat(chars - 2));
-    // One that may be, and is not here; and one that may not be.
+    // First a valid region that is not served, then an invalid one.
     let at = world.write::<ReplicateSecretToRegions>(replicate(&[region(limits::REGION_CHARS)])).await;
     is_refused(at, ErrorCode::InvalidParameter);
     let past = world.write::<ReplicateSecretToRegions>(replicate(&[region(limits::REGION_CHARS + 1)])).await;
     is_refused(past, ErrorCode::Validation);
     is_refused(world.write::<ReplicateSecretToRegions>(replicate(&[])).await, ErrorCode::Validation);
-    // However often it is named: there are never more replicas than regions.
+    // Duplicates are ignored, so there are never more replicas than regions.
     let often = vec!["eu-central-1".to_owned(); 1_000];
     let replicated = world.write::<ReplicateSecretToRegions>(replicate(&often)).await.unwrap();
     assert_eq!(replicated.replication_status.len(), 1);
@@ -275,7 +275,7 @@ async fn so_many_regions_are_removed_at_once_and_a_body_full_of_them_costs_no_mo
     };
     world.write::<RemoveRegionsFromReplication>(often).await.unwrap();
     let proposals = world.cluster.lock().proposals;
-    // Regions that the cluster does not serve are refused, however few they are.
+    // Regions that the cluster does not serve are rejected, however few there are.
     for past in [1, most + 1, limits::REQUEST_BODY_BYTES / 10] {
         let refused = world.write::<RemoveRegionsFromReplication>(remove(past)).await;
         is_refused(refused, ErrorCode::InvalidParameter);

@@ -1,4 +1,4 @@
-//! Requests with random members: each is answered or refused, and equal ones always in the same way.
+//! Property test: requests with random fields either succeed or are rejected, and equal requests behave the same.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! The promises of the operations on the regions of a secret.
+//! Tests of the operations that replicate a secret across regions.
 
 use std::sync::Arc;
 
@@ -57,12 +57,12 @@ async fn remove(world: &World, id: &str, region: &str) -> Result<ReplicationOutp
     world.write::<RemoveRegionsFromReplication>(input).await
 }
 
-/// The requests that follow are of that region.
+/// Directs subsequent requests to this region.
 fn go(world: &mut World, to: &str) {
     world.caller.region = region(to);
 }
 
-/// The secret `s` as it lies in a region.
+/// Returns the secret `s` as stored in a region.
 fn lies(world: &World, at: &str) -> Option<Arc<Secret>> {
     let namespace = Namespace { region: region(at), ..home() };
     world.state().find(&namespace, &SecretId::parse("s", &namespace).unwrap()).cloned()
@@ -72,8 +72,8 @@ fn value(output: &GetSecretValueOutput) -> &[u8] {
     output.value.plaintext().expose_secret()
 }
 
-/// `s` with the versions `first`, which is AWSPREVIOUS, `second`, which is AWSCURRENT, and `third`, which is
-/// AWSPENDING, and its replica. The requests that follow are of the replica's region.
+/// Creates `s` with the versions `first` (AWSPREVIOUS), `second` (AWSCURRENT) and `third` (AWSPENDING), and replicates
+/// it. Subsequent requests go to the replica's region.
 async fn replicated() -> World {
     let mut world = World::new();
     world.create("s", Some("one")).await.unwrap();
@@ -104,11 +104,11 @@ async fn every_version_is_read_through_a_replica() {
     let batch = BatchGetSecretValueInput { secret_id_list: Some(vec!["s".to_owned()]), ..Default::default() };
     let batch = world.read::<BatchGetSecretValue>(batch).await.unwrap();
     assert_eq!((value(&batch.secret_values[0]), batch.errors.len()), (&b"two"[..], 0));
-    // The primary's ARN is one of another region.
+    // The primary's ARN belongs to another region.
     let elsewhere = lies(&world, HERE).unwrap().arn.clone();
     assert_eq!(world.get(elsewhere.as_str()).await.unwrap_err().code, ErrorCode::ResourceNotFound);
 
-    // Later writes show at once, of either kind, and reads are dated by region.
+    // Later writes, string or binary, are visible immediately. LastAccessedDate is tracked per region.
     go(&mut world, HERE);
     let binary = UpdateSecretInput {
         secret_id: text("s"),
@@ -144,7 +144,7 @@ async fn every_write_to_a_replica_is_refused() {
         DisassociateCrossAccountReplicaInput { secret_id: id(), cross_account_replica_arn: text(OTHER_ACCOUNT) };
     let refusals = [
         world.put("s", &token("new"), "new", &[]).await.map(drop),
-        // A repetition of what the primary was asked is one of another secret here.
+        // A retry of a request to the primary addresses a different secret here.
         world.put("s", &token("second"), "two", &[]).await.map(drop),
         world.write::<UpdateSecret>(update).await.map(drop),
         world.write::<UpdateSecretVersionStage>(stage).await.map(drop),
@@ -191,7 +191,7 @@ async fn a_promoted_replica_reads_its_old_versions_and_takes_new_ones() {
     let mut world = replicated().await;
     let arn = stop(&world, "s").await.unwrap().arn;
     assert_eq!(lies(&world, ABROAD).unwrap().arn, arn);
-    // The promoted secret needs nothing of the primary any more.
+    // The promoted secret no longer depends on the primary.
     go(&mut world, HERE);
     world.put("s", &token("fourth"), "elsewhere", &[]).await.unwrap();
     world.force_delete("s").await.unwrap();
@@ -205,7 +205,7 @@ async fn a_promoted_replica_reads_its_old_versions_and_takes_new_ones() {
         ErrorCode::ResourceNotFound
     );
 
-    // A repeated request for one of its versions is recognised, and its token is refused for another value.
+    // A retry for one of its versions is recognized, and reusing the token for another value is rejected.
     let again = world.put("s", &token("second"), "two", &[]).await.unwrap();
     assert_eq!(again.version_stages, [StagingLabel::Current]);
     let misuse = world.put("s", &token("second"), "other", &[]).await.unwrap_err();
@@ -226,14 +226,14 @@ async fn a_promoted_replica_reads_its_old_versions_and_takes_new_ones() {
     let described = world.describe("s").await.unwrap();
     assert!(described.primary_region.is_none() && described.replication_status.is_empty());
 
-    // The promoted secret can have replicas of its own, which show versions that are sealed under three ARNs.
+    // The promoted secret can have its own replicas, whose versions are then encrypted under three different ARNs.
     replicate(&world, HERE).await.unwrap();
     go(&mut world, HERE);
     for (version, expected) in [("first", "one"), ("third", "three"), ("fifth", "five"), ("sixth", "six")] {
         let got = world.get_version("s", Some(&token(version)), None).await.unwrap();
         assert_eq!(value(&got), expected.as_bytes(), "{version}");
     }
-    // And so can what was a replica of it.
+    // The same holds after one of those replicas is promoted.
     stop(&world, "s").await.unwrap();
     go(&mut world, ABROAD);
     world.force_delete("s").await.unwrap();

@@ -1,4 +1,4 @@
-//! The promises of the operations on policies of secrets.
+//! Tests of the operations on a secret's resource policy.
 
 use proptest::prelude::*;
 use state::Command;
@@ -14,11 +14,11 @@ use crate::secrets::{
 };
 use crate::tests::support::world::{World, text, token};
 
-/// An unusual format, which a program would not write.
+/// Deliberately formatted as no serializer would format it.
 const NARROW: &str = "{ \"Version\":\"2012-10-17\",\"Id\":\"ä\",\n\t\"Statement\": {\"Effect\":\"Allow\",\"Principal\":{\"AWS\":\
                       \"arn:aws:iam::123456789012:root\"},\"Action\":\"secretsmanager:Get*\",\"Resource\":\"*\"}}\n";
 const BROAD: &str = r#"{"Statement":[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]}"#;
-/// The policy denies root actions that root may do anyway.
+/// Denies everything. Root is not affected.
 const DENIES_ALL: &str = r#"{"Statement":[{"Effect":"Deny","Principal":"*","Action":"*","Resource":"*"}]}"#;
 const MARKED: &str = "You can't perform this operation on the secret because it was marked for deletion.";
 
@@ -51,7 +51,7 @@ async fn list(world: &World, id: &str) -> Result<Vec<&'static str>, ApiError> {
     world.read::<ListResourcePolicies>(input).await.map(|output| output.policy_names)
 }
 
-/// The policy of `s`.
+/// Returns the policy of `s`.
 async fn policy(world: &World) -> Option<String> {
     get(world, "s").await.unwrap().resource_policy.map(|text| text.as_ref().to_owned())
 }
@@ -62,7 +62,7 @@ async fn world() -> World {
     world
 }
 
-/// The same refusal of the four operations on a secret that is there.
+/// Asserts that all four operations on an existing secret fail with this error.
 async fn refused_by_all(world: &World, id: &str, code: ErrorCode, message: &str) {
     let errors = [
         put(world, id, NARROW).await.map(drop),
@@ -91,7 +91,7 @@ async fn a_policy_comes_back_byte_for_byte_until_it_is_replaced_or_deleted() {
         assert!(now > changed);
         changed = now;
     }
-    // By ARN, with and without its suffix, like every other operation.
+    // Like every other operation, these accept the ARN with or without its suffix.
     let partial = &arn.as_str()[..arn.as_str().len() - 7];
     for id in [arn.as_str(), partial] {
         assert_eq!(get(&world, id).await.unwrap().resource_policy.as_deref(), Some(DENIES_ALL));
@@ -149,9 +149,9 @@ async fn what_is_no_policy_is_refused_in_the_words_of_aws_and_says_where() {
         }
     }
     assert_eq!(policy(&world).await, None);
-    // A fault of the secret is reported first.
+    // An error about the secret is reported first.
     assert_eq!(put(&world, "nobody", "{}").await.unwrap_err().code, ErrorCode::ResourceNotFound);
-    // A policy may be looked at before its secret is there.
+    // A policy can be validated before its secret exists.
     assert_eq!(validate(&world, Some("nobody"), NARROW).await.unwrap(), []);
 }
 
@@ -166,7 +166,7 @@ async fn a_policy_that_opens_the_secret_to_everybody_is_refused_when_that_is_ask
     for narrow in [NARROW, DENIES_ALL] {
         world.write::<PutResourcePolicy>(blocked(narrow)).await.unwrap();
     }
-    // The question belongs to this one request and is no property of the secret.
+    // `BlockPublicPolicy` applies to a single request and is not stored with the secret.
     put(&world, "s", BROAD).await.unwrap();
 
     let found = validate(&world, None, BROAD).await.unwrap();
@@ -189,11 +189,11 @@ async fn a_user_who_is_not_there_is_named_with_the_place() {
     let message = "This resource policy contains an unsupported principal \"arn:aws:iam::123456789012:user/ana\", which is \
                    not there (line 2, column 41).";
     assert_eq!((error.code, error.message.as_ref()), (ErrorCode::MalformedPolicyDocument, message));
-    // An account is not told who is in another one.
+    // An account cannot learn which principals exist in another account.
     put(&world, "s", &policy("210987654321")).await.unwrap();
 }
 
-/// The root of the account is limited by no policy, so none can lock it out.
+/// No policy restricts the account root.
 #[tokio::test]
 async fn a_policy_that_denies_everything_does_not_lock_root_out() {
     let world = world().await;
@@ -267,7 +267,7 @@ fn policy_of_another_node(arn: &SecretArn, policy: &str) -> Command {
     Command::PutResourcePolicy(state::PutResourcePolicy { target: arn.clone(), policy: policy.into() })
 }
 
-/// The test cannot see which of the two was refused, but it can see that the request was decided twice.
+/// The test cannot see which of the two attempts was rejected, only that the request was authorized twice.
 #[tokio::test]
 async fn a_write_whose_policy_changes_under_it_is_decided_again() {
     let world = world().await;
@@ -279,7 +279,7 @@ async fn a_write_whose_policy_changes_under_it_is_decided_again() {
     assert_eq!(world.cluster.lock().proposals, before + 2);
     assert_eq!(policy(&world).await.as_deref(), Some(NARROW));
 
-    // One that keeps changing is given up, with nothing done.
+    // If the policy keeps changing, the request fails without effect.
     for number in 0..limits::DECISIONS_PER_REQUEST {
         let (arn, policy) = (arn.clone(), format!("{NARROW}{}", " ".repeat(number + 1)));
         world.before_next_proposal(move |cluster| drop(cluster.commit(policy_of_another_node(&arn, &policy)).unwrap()));

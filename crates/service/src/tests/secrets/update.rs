@@ -1,4 +1,4 @@
-//! The promises of the operations that change a secret's metadata.
+//! Tests of the operations that change a secret's metadata.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +56,7 @@ impl World {
         self.write::<UntagResource>(UntagResourceInput { secret_id: text(id), tag_keys }).await
     }
 
-    /// The tags in order; `None` if the secret was never tagged.
+    /// Returns the tags in order, or `None` if the secret was never tagged.
     async fn tags(&self, id: &str) -> Option<String> {
         let tags = self.describe(id).await.unwrap().tags?;
         Some(tags.iter().map(|tag| format!("{}={}", tag.key, tag.value)).collect::<Vec<_>>().join(" "))
@@ -93,7 +93,7 @@ async fn an_update_with_a_value_is_a_new_current_version() {
     assert_eq!(string(&world.get_version("s", None, Some("AWSPREVIOUS")).await.unwrap().value), "one");
     assert_eq!(world.describe("s").await.unwrap().description.as_deref(), Some("d"));
 
-    // The same request again is the same version; other content under the token is refused.
+    // A retry returns the same version. Reusing the token for another value is rejected.
     let before = world.describe("s").await.unwrap().last_changed_date;
     assert_eq!(world.update(two()).await.unwrap().version_id.unwrap().as_str(), token("v2"));
     assert_eq!(world.describe("s").await.unwrap().last_changed_date, before);
@@ -102,7 +102,7 @@ async fn an_update_with_a_value_is_a_new_current_version() {
     let as_binary = UpdateSecretInput { secret_binary: bytes("two"), ..update("s", "v2") };
     assert_eq!(world.update(as_binary).await.unwrap_err().code, ErrorCode::ResourceExists);
 
-    // The same value under another token is another version.
+    // The same value with another token creates another version.
     let again = UpdateSecretInput { secret_string: bytes("two"), ..update("s", "v3") };
     assert_eq!(world.update(again).await.unwrap().version_id.unwrap().as_str(), token("v3"));
 }
@@ -153,7 +153,7 @@ async fn an_update_is_planned_again_when_its_secret_is_made_anew() {
     let input = UpdateSecretInput { secret_string: bytes("two"), ..update("s", "v2") };
     let updated = world.update(input).await.unwrap();
     assert!(updated.arn.as_str().ends_with("-OTHER1"), "{}", updated.arn);
-    // Sealed for the secret that it went into.
+    // The value is encrypted for the secret that received it.
     assert_eq!(string(&world.get("s").await.unwrap().value), "two");
 }
 
@@ -184,7 +184,7 @@ async fn tags_are_set_by_key_and_keep_their_order() {
     let arn = world.create("s", None).await.unwrap().arn;
     assert_eq!(world.tags("s").await, None);
     world.tag("s", &[("b", Some("1")), ("a", None)]).await.unwrap();
-    // By every form of the id.
+    // Every form of the secret ID works.
     let partial = &arn.as_str()[..arn.as_str().len() - 7];
     world.tag(arn.as_str(), &[("c", Some("3")), ("b", Some("2"))]).await.unwrap();
     world.tag(partial, &[("B", Some("4"))]).await.unwrap();

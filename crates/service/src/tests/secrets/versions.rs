@@ -1,4 +1,4 @@
-//! The promises of UpdateSecretVersionStage and ListSecretVersionIds.
+//! Tests of UpdateSecretVersionStage and ListSecretVersionIds.
 
 use types::{ApiError, ErrorCode, StagingLabel};
 
@@ -21,7 +21,7 @@ fn versions(id: &str) -> ListSecretVersionIdsInput {
     ListSecretVersionIdsInput { secret_id: text(id), ..ListSecretVersionIdsInput::default() }
 }
 
-/// Each version's token up to its first hyphen, with its labels.
+/// Formats each version as its token, up to the first hyphen, and its labels.
 fn shown(output: &ListSecretVersionIdsOutput) -> Vec<String> {
     let version = |id: &str, stages: &[StagingLabel]| {
         let stages: Vec<_> = stages.iter().map(StagingLabel::as_str).collect();
@@ -51,7 +51,7 @@ impl World {
     }
 }
 
-/// `v1` to `v4`, put one after the other.
+/// Creates the versions `v1` to `v4`, in order.
 async fn four() -> World {
     let world = World::new();
     world.create_with("s", &token("v1"), Some("one")).await.unwrap();

@@ -1,4 +1,4 @@
-//! Watches: what they tell, to whom, and from where they go on.
+//! Tests of watches: events, authorization and resumption.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ const LIST: &str = r#"{"Effect":"Allow","Action":"secretsmanager:ListSecrets","R
 const GET: &str = r#"{"Effect":"Allow","Action":"secretsmanager:GetSecretValue","Resource":"*"}"#;
 const DECRYPT: &str = r#"{"Effect":"Allow","Action":"kms:Decrypt","Resource":"*"}"#;
 
-/// Another node of the cluster.
+/// Returns another node of the cluster.
 fn node(world: &World) -> Arc<Pipeline<Arc<Cluster>>> {
     let (regions, clock) = (world.pipeline.regions.clone(), world.pipeline.clock.clone());
     let (limits, reads) = (ServiceLimits::default(), RelaxedReads::default());
@@ -57,7 +57,7 @@ async fn watch(world: &World, caller: Caller, input: WatchSecretsInput) -> Watch
     Watch::begin(node(world), caller, input).await.unwrap()
 }
 
-/// A message in short: the name of a secret that is there, and one with a minus that is gone.
+/// Abbreviates a message: the name of an existing secret, or `-name` for a removed one.
 fn short(message: &WatchMessage) -> String {
     match &message.event {
         WatchEvent::Changed(changed) => changed.secret.name.to_string(),
@@ -72,7 +72,7 @@ async fn next(watch: &mut Watched) -> String {
     short(&watch.next().await.unwrap())
 }
 
-/// All messages up to the end of the beginning, and the place from which the watch can go on.
+/// Returns all messages of the initial sync, and the input that resumes the watch from there.
 async fn synced(watch: &mut Watched) -> (Vec<String>, WatchSecretsInput) {
     let (mut told, mut history, mut last) = (Vec::new(), Vec::new(), 0);
     loop {
@@ -118,7 +118,7 @@ async fn a_watch_tells_what_is_there_and_then_each_change_of_values() {
     assert_eq!(next(&mut watch).await, "a");
     world.force_delete("b").await.unwrap();
     assert_eq!(next(&mut watch).await, "-b");
-    // Metadata and reads are not told.
+    // Metadata changes and reads produce no events.
     tag(&world, "a").await;
     world.get("a").await.unwrap();
     world.create("c", None).await.unwrap();
@@ -181,7 +181,7 @@ async fn a_slow_reader_gets_the_newest_change_alone() {
     for number in 0..60 {
         world.put("a", &token(&format!("put-{number}")), "w", &[]).await.unwrap();
     }
-    // The node looks at its state meanwhile.
+    // Give the node time to check its state.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let message = watch.next().await.unwrap();
     let WatchEvent::Changed(changed) = message.event else { panic!("{message:?}") };
@@ -209,7 +209,7 @@ async fn what_may_no_longer_be_seen_is_gone_and_no_later_change_is_told() {
     back.sort_unstable();
     assert_eq!(back, ["a", "b"]);
 
-    // A watcher that comes back without the permission is told the same of names with a secret and without one.
+    // A watcher that resumes without the permission cannot distinguish existing secrets from missing ones.
     people.allow_all(GET);
     let again = WatchSecretsInput { secret_ids: named(&["a", "never"]).secret_ids, ..after };
     let (mut told, _) = synced(&mut self::watch(&people.world, ann(), again).await).await;
@@ -262,7 +262,8 @@ async fn each_value_has_a_record_and_goes_with_the_right_to_read_it() {
     assert_eq!(reads(&people), 3, "the denial has a record too");
 }
 
-/// The next word on whether the current value may be read, which comes with the value if that was asked for.
+/// Returns the next report of whether the current value is readable. The report includes the value if values were
+/// requested.
 async fn is_readable(watch: &mut Watched, with_value: bool) -> bool {
     loop {
         let message = timeout(Duration::from_secs(5), watch.next()).await.expect("a change of the right is told");
@@ -318,11 +319,11 @@ async fn a_watcher_that_is_behind_the_remembered_deletions_hears_everything_anew
     let mut watch = watch(&world, root(), named(&["a", "c"])).await;
     let (told, after) = synced(&mut watch).await;
     assert_eq!(told, ["a", "c", "synced"]);
-    // The next deletion makes the cluster forget one that is more than 30 days old.
+    // The next deletion prunes the record of any deletion that is more than 30 days old.
     world.force_delete("a").await.unwrap();
     world.pass_days(31);
     world.force_delete("b").await.unwrap();
-    // The node looks at its state meanwhile.
+    // Give the node time to check its state.
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(synced(&mut watch).await.0, ["reset", "c", "synced"]);
     world.put("c", &token("second"), "w", &[]).await.unwrap();
@@ -360,7 +361,7 @@ async fn a_watch_is_for_something_and_within_its_bounds() {
     ] {
         assert_eq!(refused(input.clone()).await, ErrorCode::Validation, "{input:?}");
     }
-    // An ARN of elsewhere is of no secret.
+    // An ARN from another namespace matches no secret.
     world.create("a", Some("v")).await.unwrap();
     let arn = world.describe("a").await.unwrap().arn;
     let elsewhere = arn.as_str().replace("us-east-1", "eu-central-1");

@@ -1,4 +1,4 @@
-//! Sessions of roles and users, MFA and the end of both.
+//! Tests of role and user sessions, MFA, and their expiry and revocation.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ const READ_ONLY: &str = r#"{"Effect":"Allow","Action":"secretsmanager:GetSecretV
 const EVERYTHING: &str = r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#;
 const TRUST: &str = r#"{"Effect":"Allow","Principal":{"AWS":"123456789012"},"Action":["sts:AssumeRole","sts:TagSession","sts:SetSourceIdentity"]}"#;
 
-/// A user `ann` with all permissions, and a role `app` for every principal of the account, which may read secrets.
+/// A user `ann` with all permissions, and a role `app` that can read secrets and that trusts the whole account.
 struct People {
     world: World,
     ann: Caller,
@@ -47,7 +47,7 @@ fn assume() -> AssumeRoleInput {
     AssumeRoleInput { role_arn: text(APP), role_session_name: text("night"), ..AssumeRoleInput::default() }
 }
 
-/// A caller with the credentials of a session.
+/// Returns a caller that uses the session's credentials.
 fn in_session(credentials: &Credentials) -> Caller {
     let token = String::from_utf8(credentials.session_token.expose_secret().to_vec()).unwrap();
     with(credentials.access_key_id.clone(), credentials.secret_access_key.expose_secret(), token)
@@ -102,7 +102,7 @@ impl People {
         self.world.cluster.lock().commit(command)
     }
 
-    /// Gives a user or a role this policy and no other.
+    /// Replaces the policy of a user or role with these statements.
     fn put(&self, of: UniqueId, statements: &str) {
         let name = PolicyName::parse("own").unwrap();
         let document = document(statements).as_str().into();
@@ -139,7 +139,7 @@ impl People {
         self.read::<GetCallerIdentity>(caller, GetCallerIdentityInput {}).await.map(|output| output.arn)
     }
 
-    /// A device of the user's, enabled with the codes of now.
+    /// Creates an MFA device for the user and enables it with the current codes.
     async fn device(&self) -> Device {
         let input = CreateVirtualMFADeviceInput { virtual_mfa_device_name: text("phone"), ..Default::default() };
         let made = self.write::<CreateVirtualMFADevice>(&self.ann, input).await.unwrap();
@@ -156,7 +156,7 @@ impl People {
         let enable = async |first, second| self.write::<EnableMFADevice>(&self.ann, input(first, second)).await;
         assert_eq!(code_of(enable(0, 0).await), Some(ErrorCode::InvalidAuthenticationCode));
         enable(-30, 0).await.unwrap();
-        // From now on no caller learns by it which codes are right.
+        // Once the device is enabled, this operation must not reveal whether a code is correct.
         for second in [30, 300] {
             assert_eq!(code_of(enable(0, second).await), Some(ErrorCode::EntityAlreadyExists));
         }
@@ -170,7 +170,7 @@ struct Device {
 }
 
 impl Device {
-    /// The code that the device shows so many seconds after the start.
+    /// Returns the code that the device shows `seconds` after the start.
     fn code(&self, seconds: i64) -> Option<Plaintext> {
         let at = (START.as_millis() / 1_000).checked_add_signed(seconds).unwrap();
         Some(Plaintext::new(self.codes.generate(at).into_bytes()))
@@ -195,7 +195,7 @@ async fn a_session_may_do_what_its_role_may_now() {
     people.read::<ListSecrets>(&app, ListSecretsInput::default()).await.unwrap();
     assert_eq!(code_of(people.get(&app).await), Some(ErrorCode::AccessDenied));
 
-    // A policy that speaks of users is not about sessions of roles.
+    // A policy about users does not apply to role sessions.
     people.put(
         people.role,
         r#"{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringLike":{"aws:username":"*"}}}"#,
@@ -234,7 +234,7 @@ async fn what_a_session_is_given_only_takes_away() {
     let list = document(r#"{"Effect":"Allow","Action":"secretsmanager:List*","Resource":"*"}"#);
     let limited = AssumeRoleInput { policy: Some(list), ..assume() };
     let limited = people.assume(&people.ann, limited).await.unwrap();
-    // The role may read and the session list: nothing is both.
+    // The role allows only reading and the session policy only listing, so the intersection is empty.
     assert_eq!(code_of(people.get(&limited).await), Some(ErrorCode::AccessDenied));
     let listed = people.read::<ListSecrets>(&limited, ListSecretsInput::default()).await;
     assert_eq!(code_of(listed), Some(ErrorCode::AccessDenied));
@@ -247,7 +247,7 @@ async fn what_a_session_is_given_only_takes_away() {
     let listed = people.read::<ListSecrets>(&admin, ListSecretsInput::default()).await;
     assert_eq!(code_of(listed), Some(ErrorCode::AccessDenied));
 
-    // The boundary of the role holds for its sessions.
+    // The role's permissions boundary applies to its sessions.
     let policy = PolicyRef::BuiltIn(state::BuiltInPolicy::named("SecretsManagerReadWrite").unwrap());
     people.put(people.role, EVERYTHING);
     people.change(IdentityChange::SetBoundary { of: people.role, policy }).unwrap();
@@ -271,7 +271,7 @@ async fn only_its_own_cluster_takes_a_token_and_only_as_it_was() {
 
     for place in 0..token.len() {
         let mut damaged = token.to_vec();
-        // One bit, and still text.
+        // Flip one bit, keeping the token valid text.
         damaged[place] ^= 1;
         let refused = call(&people, &access_key_id, secret, &damaged).await;
         assert_eq!(refused, Some(ErrorCode::UnrecognizedClient), "character {place}");
@@ -285,7 +285,7 @@ async fn only_its_own_cluster_takes_a_token_and_only_as_it_was() {
     let without = caller(signed(access_key_id.as_str(), secret), "us-east-1");
     assert_eq!(code_of(people.who(&without).await), Some(ErrorCode::UnrecognizedClient));
 
-    // Another cluster has other keys, even where its state is the same.
+    // Another cluster has different keys, even if its state is identical.
     let barrier = Arc::new(key_service::Barrier::ephemeral(ClusterId([2; 16])));
     let world = World::with_barrier(crate::pipeline::throttle::ServiceLimits::default(), barrier);
     let elsewhere = with(access_key_id.clone(), secret, String::from_utf8(token.to_vec()).unwrap());
@@ -319,13 +319,13 @@ async fn revoked_sessions_end_at_once_and_new_ones_begin() {
     let own = people.session_token(GetSessionTokenInput::default()).await.unwrap();
     people.get(&own).await.unwrap();
 
-    // AWS's way: a policy that denies what was begun before.
+    // AWS's method: a policy that denies sessions issued before a given time.
     people.world.pass_hours(0);
     let older = r#"{"Effect":"Deny","Action":"*","Resource":"*","Condition":{"DateLessThan":{"aws:TokenIssueTime":"2999-01-01T00:00:00Z"}}}"#;
     people.put(people.role, &format!("{READ_ONLY},{older}"));
     assert_eq!(code_of(people.get(&app).await), Some(ErrorCode::AccessDenied));
 
-    // Another user of the same name is another one.
+    // A new user with the same name is a different principal.
     people
         .change(IdentityChange::DeleteInlinePolicy { of: people.user, name: PolicyName::parse("own").unwrap() })
         .unwrap();
@@ -342,7 +342,7 @@ async fn sessions_end_with_the_life_of_the_cluster_that_they_were_begun_in() {
     assert_eq!(code_of(people.get(&before).await), Some(ErrorCode::UnrecognizedClient));
     let after = people.session_token(GetSessionTokenInput::default()).await.unwrap();
     people.get(&after).await.unwrap();
-    // The log has gone on, so that a revocation is later than every session.
+    // Log indexes continue across the restore, so a revocation is later than every existing session.
     let user = RevokeUserSessionsInput { user_name: text("ann") };
     people.write::<RevokeUserSessions>(&people.ann, user).await.unwrap();
     assert_eq!(code_of(people.get(&after).await), Some(ErrorCode::UnrecognizedClient));
@@ -377,7 +377,7 @@ async fn roles_are_assumed_within_their_limits() {
     let root = people.assume(&people.world.caller, assume()).await;
     assert_eq!(code_of(root), Some(ErrorCode::AccessDenied));
 
-    // Sessions that begin sessions: an hour at most, and what is fixed stays so.
+    // Role chaining is limited to one hour, and inherited attributes cannot be overridden.
     people.put(people.role, EVERYTHING);
     let tag = |key: &str| TagInput { key: text(key), value: text("blue") };
     let tagged = AssumeRoleInput {
@@ -410,7 +410,7 @@ async fn roles_are_assumed_within_their_limits() {
         assert_eq!(may, (first_may, second_may), "{key} = {value}");
     }
 
-    // A caller that the role does not trust learns nothing, not even that there is such a role.
+    // A caller that the role does not trust learns nothing, not even that the role exists.
     people.trust(&TRUST.replace(r#""123456789012""#, r#""arn:aws:iam::123456789012:role/app""#));
     people.put(people.user, r#"{"Effect":"Allow","Action":"secretsmanager:*","Resource":"*"}"#);
     let message = async |arn: &str| {
@@ -434,7 +434,7 @@ async fn tags_that_a_session_hands_on_need_leave_too() {
     people.assume(&plain, assume()).await.unwrap();
 }
 
-/// `apply` does not know with what a session was begun.
+/// `apply` does not know the session policy.
 #[tokio::test]
 async fn a_session_that_is_limited_by_tags_writes_by_those_of_now() {
     let people = People::new().await;
@@ -468,7 +468,7 @@ async fn a_session_that_is_limited_by_tags_writes_by_those_of_now() {
 async fn a_code_is_good_once_and_wrong_ones_make_the_device_rest() {
     let people = People::new().await;
     let phone = people.device().await;
-    // The second code that enabled it is used up too.
+    // The second code that enabled the device is also spent.
     assert_eq!(code_of(people.session_token(phone.session(0)).await), Some(ErrorCode::AccessDenied));
     people.session_token(phone.session(30)).await.unwrap();
     assert_eq!(code_of(people.session_token(phone.session(30)).await), Some(ErrorCode::AccessDenied));
@@ -506,7 +506,7 @@ async fn policies_can_ask_for_mfa_everywhere() {
     let strong = people.session_token(phone.session(30)).await.unwrap();
     assert_eq!(allowed(&strong).await, [true; 3]);
 
-    // A role that asks for it, and for a fresh one.
+    // A role that requires recent MFA.
     let fresh = r#","Condition":{"NumericLessThan":{"aws:MultiFactorAuthAge":"600"}}}"#;
     people.trust(&format!("{}{fresh}", TRUST.strip_suffix('}').unwrap()));
     people.put(people.user, r#"{"Effect":"Allow","Action":"sts:*","Resource":"*"}"#);

@@ -1,4 +1,4 @@
-//! A user and a role beside the root of the account, for tests of what people may do.
+//! Fixture for authorization tests: an IAM user and a role in addition to the account root.
 
 use state::{Command, IdentityChange, Outcome, Owner};
 use types::{AccessKeyId, ApiError, ErrorCode, IamPath, IdentityKind, PolicyName, RoleName, Tag, UniqueId, UserName};
@@ -14,7 +14,7 @@ use crate::secrets::{CreateSecret, GetSecretValue, PutResourcePolicy, PutSecretV
 pub(crate) const USER_KEY: &str = "AKIAUSER";
 pub(crate) const USER_SECRET: &[u8] = b"a user's secret half";
 
-/// A user `ann`, a role `app` and what they may do.
+/// A user `ann`, a role `app` and their permissions.
 pub(crate) struct People {
     pub(crate) world: World,
     pub(crate) user: UniqueId,
@@ -52,7 +52,7 @@ impl People {
         people
     }
 
-    /// A user without an access key.
+    /// Creates a user without an access key.
     pub(crate) fn make_user_named(&self, user: UniqueId, name: &str) {
         let tag = Tag { key: "team".into(), value: "blue".into() };
         self.change(IdentityChange::CreateUser(state::NewUser {
@@ -79,7 +79,7 @@ impl People {
         self.world.cluster.lock().commit(command(change))
     }
 
-    /// Gives the user this policy and no other.
+    /// Replaces the user's policy with these statements.
     pub(crate) fn allow_all(&self, statements: &str) {
         self.change(put(self.user, statements)).unwrap();
     }
@@ -110,7 +110,7 @@ impl People {
         self.write::<PutSecretValue>(input).await.map(drop)
     }
 
-    /// Gives the secret a policy, as the root of the account.
+    /// Sets the secret's resource policy as the account root.
     pub(crate) async fn secret_policy(&self, id: &str, statements: &str) -> Result<(), ApiError> {
         let policy = format!(r#"{{"Version":"2012-10-17","Statement":[{statements}]}}"#);
         let input = PutResourcePolicyInput { secret_id: text(id), resource_policy: Some(policy), ..Default::default() };
@@ -148,7 +148,7 @@ pub(crate) fn put(of: UniqueId, statements: &str) -> IdentityChange {
 
 pub(crate) fn denied(result: Result<impl Sized, ApiError>) -> Option<String> {
     match result {
-        // A function that cannot be invoked has the same code.
+        // A rotation function that cannot be invoked produces the same error code.
         Err(error) if error.code == ErrorCode::AccessDenied && !error.message.contains("Lambda") => {
             Some(error.message.into_owned())
         }

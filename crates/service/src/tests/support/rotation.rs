@@ -1,4 +1,4 @@
-//! Nodes that lead in turns, with a rotator that does as it is told and a database that remembers.
+//! Fixture for rotation tests: nodes that take turns as leader, a scripted rotator and a fake database.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -29,13 +29,12 @@ use crate::secrets::messages::{
 use crate::startup::new_pipeline;
 
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:scripted";
-/// Longest time of a step.
+/// Timeout of one rotation step.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The leading node and its term.
+/// The leader's node ID and Raft term.
 pub(crate) type Leader = Arc<Mutex<(u64, u64)>>;
 
-/// A node of the cluster.
 #[derive(Clone)]
 struct Member {
     cluster: Arc<Cluster>,
@@ -70,26 +69,26 @@ impl Replicated for Member {
     }
 }
 
-/// The reaction of the rotator to its next step.
+/// The scripted behaviour of the rotator at a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Act {
     Fail,
     Crash,
-    /// The rotator never answers, and has done nothing.
+    /// The rotator hangs before performing the step.
     HangBefore,
-    /// The rotator never answers, and has done everything.
+    /// The rotator hangs after performing the step.
     HangAfter,
-    /// Another node leads before it answers.
+    /// Another node becomes leader before the rotator responds.
     LoseLeadership,
-    /// After it, what a former leader had sent to the database takes effect.
+    /// After the step, a delayed statement from a former leader takes effect in the database.
     LateStatement,
 }
 
-/// A rotator with its databases, one a secret, of which only the passwords are of interest.
+/// A scripted rotator with one fake database per secret. A database consists only of its password.
 #[derive(Default)]
 pub(crate) struct Scripted {
     leader: Leader,
-    /// `v1` where none was set.
+    /// Defaults to `v1`.
     passwords: Mutex<BTreeMap<SecretArn, Vec<u8>>>,
     script: Mutex<VecDeque<(Step, Act)>>,
     pub(crate) calls: Mutex<Vec<(Step, VersionId)>>,
@@ -123,7 +122,7 @@ impl Scripted {
         self.calls.lock().unwrap().iter().map(|(step, _)| *step).collect()
     }
 
-    /// As a rotator for single users does it.
+    /// Performs a step as a single-user rotator would.
     async fn work(&self, step: Step, secret: &SecretArn, store: &dyn Store) -> Result<(), Failure> {
         let value = async |which| store.value(which).await.map(|value| value.map(|it| it.expose_secret().to_vec()));
         let pending = value(Which::Pending).await?;
@@ -195,7 +194,7 @@ impl Recorder for Events {
     }
 }
 
-/// Two nodes that can lead, and people at a third one.
+/// Two nodes that can become leader, and clients on a third.
 pub(crate) struct Stage {
     pub(crate) world: World,
     pub(crate) leader: Leader,
@@ -205,7 +204,7 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    /// The first node leads; there is a secret `a` whose value `v1` is the password of the database.
+    /// Starts with the first node as leader and a secret `a` whose value, `v1`, is the database password.
     pub(crate) async fn new() -> Self {
         Self::with_settings(RotationSettings::default()).await
     }
@@ -236,7 +235,7 @@ impl Stage {
         world.pipeline.extensions.insert(RotationState::new(functions));
         world.create("a", Some("v1")).await.unwrap();
         let stage = Self { world, leader, rotator, events, _nodes: nodes.into() };
-        // The first look of a leader tells of nothing: it is what was before.
+        // A leader's first scan only establishes a baseline and emits no events.
         stage.settle().await;
         stage
     }
@@ -254,12 +253,12 @@ impl Stage {
         self.world.write::<RotateSecret>(Self::input(start)).await.unwrap();
     }
 
-    /// Has it rotate every so many days.
+    /// Schedules rotation every `days` days.
     pub(crate) async fn every(&self, days: i64) {
         self.schedule(RotationRulesInput { automatically_after_days: Some(days), ..Default::default() }).await;
     }
 
-    /// Has it rotate in these windows.
+    /// Schedules rotation with a cron expression.
     pub(crate) async fn at(&self, cron: &str) {
         self.schedule(RotationRulesInput { schedule_expression: text(cron), ..Default::default() }).await;
     }
@@ -271,14 +270,14 @@ impl Stage {
         assert_eq!(self.ended().await, RotationResult::Succeeded);
     }
 
-    /// Has a rotation fail for good when the database has the new password.
+    /// Runs a rotation that exhausts its retries after the database has the new password.
     pub(crate) async fn fail_at_test(&self, start: &str) {
         (0..4).for_each(|_| self.rotator.then(Step::TestSecret, Act::Fail));
         self.rotate(start).await;
         self.fail_for_good().await;
     }
 
-    /// Lets the time pass until no further try is made.
+    /// Advances time until all retries are exhausted.
     pub(crate) async fn fail_for_good(&self) {
         for (failures, minutes) in [(1, 1), (2, 5), (3, 25)] {
             self.until(|job| job.failures == failures).await;
@@ -287,14 +286,15 @@ impl Stage {
         assert_eq!(self.ended().await, RotationResult::Failed);
     }
 
-    /// Begins a rotation whose first test fails: the database has the new password, and applications get the old one.
+    /// Starts a rotation whose first test step fails: the database has the new password, but applications still get the
+    /// old one.
     pub(crate) async fn fail_once(&self, start: &str) {
         self.rotator.then(Step::TestSecret, Act::Fail);
         self.rotate(start).await;
         self.until(|job| job.token.as_str() == token(start) && job.failures == 1).await;
     }
 
-    /// The same, but the test gets no answer.
+    /// Starts a rotation that hangs in its test step, after the database has the new password.
     pub(crate) async fn hang_at_test(&self, start: &str) {
         self.rotator.then(Step::TestSecret, Act::HangBefore);
         self.rotate(start).await;
@@ -331,7 +331,7 @@ impl Stage {
         self.world.state().rotation_job(self.secret("a").uid).map(|job| job.as_ref().clone())
     }
 
-    /// Waits until the last rotation is like that.
+    /// Waits until the latest rotation satisfies the predicate.
     pub(crate) async fn until(&self, is_so: impl Fn(&RotationJob) -> bool) -> RotationJob {
         for _ in 0..10_000 {
             match self.job() {
@@ -342,12 +342,12 @@ impl Stage {
         panic!("the rotation stays {:?}", self.job());
     }
 
-    /// The result of the last rotation.
+    /// Waits for the latest rotation to finish and returns its result.
     pub(crate) async fn ended(&self) -> RotationResult {
         self.until(|job| !job.is_under_way()).await.ended.unwrap().1
     }
 
-    /// Waits until a rotation has ended like that.
+    /// Waits until a rotation has finished with this result.
     pub(crate) async fn ends(&self, result: RotationResult) -> RotationJob {
         self.until(|job| job.ended.is_some_and(|(_, ended)| ended == result)).await
     }
@@ -364,12 +364,13 @@ impl Stage {
         self.world.get("a").await.unwrap().value.plaintext().expose_secret().to_vec()
     }
 
-    /// Demands that this is the value of the secret, and the password of its database.
+    /// Asserts that both the secret's value and the database password equal `value`.
     pub(crate) async fn has(&self, value: &[u8]) {
         assert_eq!((self.value().await.as_slice(), self.password().as_slice()), (value, value));
     }
 
-    /// The database and AWSCURRENT agree, and there is one version for each value that the secret ever had.
+    /// Asserts that the database password matches AWSCURRENT and that there is one version for each value the secret
+    /// has had.
     pub(crate) async fn agrees(&self, versions: usize) {
         assert_eq!(self.value().await, self.password(), "the database has another password");
         let secret = self.secret("a");

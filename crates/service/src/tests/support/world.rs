@@ -1,4 +1,4 @@
-//! A door over a state that "other nodes" can change behind its back.
+//! Test fixture: a request pipeline over a state that simulated peers can change concurrently.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -34,12 +34,12 @@ pub(crate) const ACCESS_KEY: &str = "AKIAROOT";
 pub(crate) const ACCESS_KEY_SECRET: &[u8] = b"the secret half";
 pub(crate) const START: Timestamp = Timestamp::from_millis(1_727_176_691_830);
 
-/// Age that this node's data claims to have.
+/// The age that this node reports for stale data.
 pub(crate) const AGE: Duration = Duration::from_secs(5);
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The day that is so many after the first one.
+/// Returns the start of the day that is `days` after the first.
 pub(crate) fn day(days: u64) -> Timestamp {
     Timestamp::from_millis(START.start_of_day().as_millis() + days * DAY_MS)
 }
@@ -56,7 +56,7 @@ pub(crate) fn home() -> Namespace {
     Namespace { account: account(), region: region("us-east-1") }
 }
 
-/// A token of legal length that begins with `start`.
+/// Returns a token of valid length that starts with `start`.
 pub(crate) fn token(start: &str) -> String {
     format!("{start:-<36}")
 }
@@ -65,7 +65,6 @@ pub(crate) fn text(text: &str) -> Option<String> {
     Some(text.to_owned())
 }
 
-/// The operation of an input.
 pub(crate) fn operation<I: RequestInput>() -> &'static Operation {
     &OPERATIONS[I::OPERATION]
 }
@@ -74,11 +73,11 @@ pub(crate) fn bytes(value: &str) -> Option<Plaintext> {
     Some(Plaintext::new(value.as_bytes().to_vec()))
 }
 
-/// The cluster: what is committed, and how much of that this node has.
+/// A simulated cluster: the committed state, and how much of it this node has applied.
 #[derive(Default)]
 pub(crate) struct Cluster {
     replication: Mutex<Replication>,
-    /// Proposals wait while it is held.
+    /// Proposals block while this is held.
     log: tokio::sync::Mutex<()>,
 }
 
@@ -90,9 +89,9 @@ pub(crate) struct Replication {
     lags: bool,
     quorum: bool,
     fate_unknown: bool,
-    /// Time of the leader's clock after the first day.
+    /// Time elapsed on the cluster's clocks since `START`.
     elapsed_ms: u64,
-    /// Time by which the leading node's clock is ahead.
+    /// How far the leader's clock is ahead.
     ahead_ms: u64,
     before_proposals: VecDeque<Change>,
     pub(crate) proposals: usize,
@@ -123,7 +122,7 @@ impl Replication {
         }
     }
 
-    /// Makes an earlier state the committed one again.
+    /// Resets the committed state to an earlier one.
     pub(crate) fn rewind(&mut self, state: State) {
         self.publish(state, self.next_index());
     }
@@ -132,7 +131,7 @@ impl Replication {
         self.committed.state.clone()
     }
 
-    /// Commits a command of another node, decided on what is committed.
+    /// Commits a command from another node, planned against the committed state.
     pub(crate) fn commit(&mut self, command: Command) -> Outcome {
         let decided_at = self.committed.applied_index;
         let principal = Principal::Root(account());
@@ -143,7 +142,7 @@ impl Replication {
         self.quorum = false;
     }
 
-    /// Replaces records of the committed state.
+    /// Applies `change` to each record of the committed state.
     pub(crate) fn rewrite(&mut self, change: impl Fn(Record) -> Record) {
         let mut builder = StateBuilder::default();
         for (key, record) in self.committed.state.records().collect::<Vec<(RecordKey, Record)>>() {
@@ -153,7 +152,7 @@ impl Replication {
         self.publish(builder.finish().unwrap(), next);
     }
 
-    /// Begins another life with what is committed, as a restore does.
+    /// Starts a new epoch from the committed state, as a restore does.
     pub(crate) fn found(&mut self) {
         let found = Found {
             lineage: Lineage(key_service::random()),
@@ -170,12 +169,12 @@ impl Replication {
         self.publish(state, index);
     }
 
-    /// The index that the next command will have.
+    /// Returns the log index of the next command.
     pub(crate) fn next_index(&self) -> u64 {
         self.committed.applied_index + 1
     }
 
-    /// The time that the leader will stamp on it.
+    /// Returns the timestamp that the leader will give the next command.
     pub(crate) fn next_stamp(&self) -> Timestamp {
         Timestamp::from_millis(START.as_millis() + self.elapsed_ms + self.ahead_ms + self.next_index() * 1_000)
     }
@@ -194,7 +193,7 @@ impl Cluster {
         self.replication.lock().unwrap()
     }
 
-    /// From now on, and for as long as the guard is kept, proposals wait.
+    /// Blocks proposals until the guard is dropped.
     pub(crate) async fn hold_proposals(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.log.lock().await
     }
@@ -259,7 +258,7 @@ impl Clock for FixedClock {
     }
 }
 
-/// The content of a record, without its lifetimes.
+/// An owned copy of a request record.
 #[derive(Clone, Debug)]
 pub(crate) struct Seen {
     pub(crate) operation: &'static str,
@@ -283,7 +282,7 @@ impl Recorder for Records {
     }
 }
 
-/// A signature that was made with `secret`.
+/// A signature made with `secret`.
 pub(crate) struct Signed {
     pub(crate) id: AccessKeyId,
     pub(crate) secret: Vec<u8>,
@@ -317,7 +316,7 @@ pub(crate) fn signed(id: &str, secret: &[u8]) -> Credential {
     Credential::Signature(Arc::new(Signed { id, secret: secret.to_vec(), token: None }))
 }
 
-/// One node's door, and the cluster behind it.
+/// One node's request pipeline and the cluster behind it.
 pub(crate) struct World {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) pipeline: Pipeline<Arc<Cluster>>,
@@ -329,12 +328,12 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// A cluster that has its root principal and keys.
+    /// Creates a bootstrapped cluster, with its root principal and keys.
     pub(crate) fn new() -> Self {
         Self::limited(ServiceLimits::default())
     }
 
-    /// The same, with these limits.
+    /// Creates a bootstrapped cluster with these limits.
     pub(crate) fn limited(limits: ServiceLimits) -> Self {
         let world = Self::with_limits(limits);
         world.cluster.lock().commit(Command::Bootstrap(bootstrap(&world.barrier))).unwrap();
@@ -345,7 +344,7 @@ impl World {
         Self::with_limits(ServiceLimits::default())
     }
 
-    /// A cluster that has its root principal and keys, sealed under this barrier.
+    /// Creates a bootstrapped cluster whose keys are encrypted under this encryption barrier.
     pub(crate) fn with_barrier(limits: ServiceLimits, barrier: Arc<Barrier>) -> Self {
         let world = Self::over(limits, barrier);
         world.cluster.lock().commit(Command::Bootstrap(bootstrap(&world.barrier))).unwrap();
@@ -370,7 +369,7 @@ impl World {
         Self { cluster, pipeline, barrier, records, trail, caller, clock }
     }
 
-    /// From now on this node gets nothing new before it passes the barrier.
+    /// Makes this node lag: from now on it catches up only at a read barrier.
     pub(crate) fn lag(&self) {
         self.cluster.lock().lags = true;
     }
@@ -379,30 +378,30 @@ impl World {
         self.cluster.lock().lose_quorum();
     }
 
-    /// Days pass on this node's clock.
+    /// Advances only this node's clock.
     pub(crate) fn pass_days_here(&self, days: u64) {
         self.clock.0.fetch_add(days * DAY_MS, Ordering::Relaxed);
     }
 
-    /// Hours pass on all clocks.
+    /// Advances all clocks.
     pub(crate) fn pass_hours(&self, hours: u64) {
         self.clock.0.fetch_add(hours * DAY_MS / 24, Ordering::Relaxed);
         self.cluster.lock().elapsed_ms += hours * DAY_MS / 24;
     }
 
-    /// Minutes pass on all clocks.
+    /// Advances all clocks.
     pub(crate) fn pass_minutes(&self, minutes: u64) {
         self.clock.0.fetch_add(minutes * 60_000, Ordering::Relaxed);
         self.cluster.lock().elapsed_ms += minutes * 60_000;
     }
 
-    /// Days pass on all clocks.
+    /// Advances all clocks.
     pub(crate) fn pass_days(&self, days: u64) {
         self.pass_days_here(days);
         self.cluster.lock().elapsed_ms += days * DAY_MS;
     }
 
-    /// Sets the clock of every leader ahead by so many days, until it is set to zero.
+    /// Sets every leader's clock `days` ahead. Zero resets it.
     pub(crate) fn set_leader_ahead(&self, days: u64) {
         self.cluster.lock().ahead_ms = days * DAY_MS;
     }
@@ -411,7 +410,7 @@ impl World {
         self.cluster.lock().fate_unknown = true;
     }
 
-    /// Lets another node change something between the next plan and its application.
+    /// Lets another node make a change between the planning and the application of the next proposal.
     pub(crate) fn before_next_proposal(&self, change: impl FnOnce(&mut Replication) + Send + 'static) {
         self.cluster.lock().before_proposals.push_back(Box::new(change));
     }
@@ -522,7 +521,7 @@ pub(crate) fn caller(credential: Credential, region_text: &str) -> Caller {
     }
 }
 
-/// CreateSecret without a value, as another node would commit it.
+/// Returns a CreateSecret command without a value, as another node would commit it.
 pub(crate) fn bare_secret(name: &str) -> Command {
     let namespace = home();
     let name = SecretName::parse(name).unwrap();
@@ -562,7 +561,7 @@ pub(crate) fn seal_named_key(barrier: &Barrier, id: &str, secret: &[u8]) -> Arc<
     barrier.seal(SealedKind::AccessKeySecret, id.as_bytes(), secret).into()
 }
 
-/// A user of that id who may do nothing, as another node would commit it.
+/// Returns a command that creates a user without permissions, as another node would commit it.
 pub(crate) fn powerless_user(id: UniqueId) -> Command {
     let (name, path) = (UserName::parse("nobody").unwrap(), IamPath::root());
     let user = state::NewUser { id, name, path, boundary: None, tags: Vec::new() };
@@ -572,12 +571,12 @@ pub(crate) fn powerless_user(id: UniqueId) -> Command {
     })
 }
 
-/// The id of a user that the tests make.
+/// Returns the ID of the test user.
 pub(crate) fn user_id() -> UniqueId {
     UniqueId::new(IdentityKind::User, [b'Z'; 17])
 }
 
-/// A verified client certificate of that URI.
+/// Returns a verified client certificate with this URI.
 pub(crate) fn certificate(uri: &str) -> Credential {
     Credential::Certificate(uri.to_owned())
 }

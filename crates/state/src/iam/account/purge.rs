@@ -1,6 +1,6 @@
-//! The purge of a closed account, in steps of bounded size.
+//! Purges a closed account in batches of bounded size.
 //!
-//! Every kind of record that belongs to an account has to be removed here.
+//! Every kind of state record that belongs to an account must be deleted here.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use crate::secrets::secret::SecretUid;
 use crate::state::State;
 
 impl State {
-    /// Accounts whose data is to be removed: those whose windows end at that moment or before, and those of which a
-    /// part is already gone.
+    /// Returns the accounts to purge: those whose recovery window ends at or before `at`, and those already partly
+    /// purged.
     pub fn accounts_due(&self, at: Timestamp) -> impl Iterator<Item = AccountId> {
         let is_due = move |account: &&Arc<Account>| match account.state {
             AccountState::Closed { ends } => ends <= at,
@@ -23,10 +23,11 @@ impl State {
         self.accounts.values().filter(is_due).map(|account| account.id)
     }
 
-    /// Takes from an account whose window has ended; the last step leaves its id alone.
+    /// Deletes one batch of the data of an account whose recovery window has expired. After the last batch, only the
+    /// account record remains, to reserve its ID.
     ///
-    /// As with deleted secrets, the leader that appended the command and the quorum behind `not_after` must both hold
-    /// that the window has ended.
+    /// As with deleted secrets, the window must have expired according to both the leader that appended the command and
+    /// the quorum behind `not_after`.
     pub(crate) fn purge_account(&mut self, index: u64, command: &PurgeAccount) -> Applied {
         let now = self.stamped.min(command.not_after);
         let Some(account) = self.accounts.get(&command.account).cloned() else { return Applied::Purged };
@@ -55,13 +56,13 @@ impl State {
         Applied::Purged
     }
 
-    /// Removes secrets of an account with their replicas, and says how many.
+    /// Deletes up to `at_most` of an account's secrets with their replicas, and returns the count.
     fn purge_secrets_of(&mut self, account: AccountId, at_most: usize) -> usize {
-        // No region's name comes before a hyphen.
+        // "-" sorts before every region name.
         let first = Region::parse("-").map(|region| Namespace { account, region });
         let behind = first.into_iter().flat_map(|first| self.namespaces.range(first..));
         let there = behind.take_while(|(namespace, _)| namespace.account == account);
-        // A replica goes with its primary, which is in another region of the same account.
+        // A replica is deleted with its primary, which is in another region of the same account.
         let found = there.flat_map(|(_, index)| index.by_creation.iter()).take(at_most);
         let mut primaries: Vec<SecretUid> = found.map(|uid| self.primary_of(*uid)).collect();
         let count = primaries.len();

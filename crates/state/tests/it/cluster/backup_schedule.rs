@@ -1,4 +1,4 @@
-//! The schedule of backups.
+//! The backup schedule.
 
 use state::{
     Applied, BackupProgress, BackupTerms, Command, Level, MadeBackup, NoteBackup, Outcome, Refusal, SetBackupSchedule,
@@ -61,7 +61,7 @@ fn progress_is_of_the_schedule_that_is_there() {
     assert_eq!(note(&mut node, since), Ok(Applied::BootNoted));
     assert!(node.state.backup_progress().is_some());
 
-    // Other times, and the same place.
+    // A different interval with the same destination.
     set(&mut node, Some(BackupTerms { every_seconds: Some(60), ..terms("/backup") }));
     assert!(node.state.backup_progress().is_some());
     assert_eq!(note(&mut node, since), Err(Refusal::Conflict));

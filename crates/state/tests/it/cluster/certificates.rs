@@ -1,4 +1,4 @@
-//! Authorities and certificates: their changes, and what is left of them when the level falls.
+//! CAs and node certificates: updates, and what survives a downgrade.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::support::node::{Node, refused};
 
 const ROLE: AuthorityRole = AuthorityRole::Node;
 
-/// A node whose cluster has the second level.
+/// Returns a node at level 2.
 fn node() -> Node {
     let mut node = Node::new();
     node.run(Command::SetLevel(SetLevel { from: Level(1), to: Level(2), held: false })).unwrap();

@@ -1,4 +1,4 @@
-//! Levels: they control what a state allows, rise and fall step by step, and leave no trace at the first one.
+//! Cluster levels: they gate commands, change one step at a time, and leave no record at level 1.
 
 use state::{Applied, Bootstrap, Command, Level, Outcome, Proposal, RecordKind, Refusal, SetLevel};
 use types::ErrorCode;
@@ -50,7 +50,7 @@ fn a_level_changes_by_one_step_from_where_it_is() {
         set(&mut node, from, to, false).unwrap();
         assert_eq!(node.state.level(), Level(to));
     }
-    // Two leaders may propose one rise.
+    // Two leaders may propose the same upgrade.
     assert_eq!(set(&mut node, 1, 2, false), Err(Refusal::Conflict));
     assert_eq!(set(&mut Node::empty(), 1, 2, false), Err(Refusal::Conflict));
 }

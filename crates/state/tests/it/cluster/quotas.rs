@@ -1,4 +1,4 @@
-//! Quotas: `apply` goes by what the state says, and a quota that is lowered removes nothing.
+//! Quotas: `apply` enforces the values in the state, and lowering a quota deletes nothing.
 
 use state::{
     AddReplicas, Command, CreateSecret, KeyChange, KeyRefusal, Outcome, Quota, Record, RecordKind, Refusal,
@@ -97,7 +97,7 @@ fn a_lowered_quota_of_versions_removes_none_and_the_next_put_makes_room() {
     assert_eq!(code, ErrorCode::LimitExceeded);
     assert!(message.contains("can have 10 versions"), "{message}");
     assert_eq!(*node.secret("a"), before);
-    // A change that needs no new version goes on.
+    // A change that needs no new version still succeeds.
     node.move_stage("a", "mine", "3", "").unwrap();
 
     node.pass(24 * HOUR_MS + 1);
@@ -108,7 +108,7 @@ fn a_lowered_quota_of_versions_removes_none_and_the_next_put_makes_room() {
     assert!(secret.version(&token("4")).is_none());
 
     set(&mut node, Quota::VersionsPerSecret, 200);
-    // 190 more there may be, and 8 in the place of old ones without a label.
+    // There is capacity for 190 more, and 8 old unlabelled versions can be evicted.
     for version in 21..=218 {
         node.put("a", &version.to_string(), "v", "AWSCURRENT").unwrap();
     }
@@ -152,7 +152,7 @@ fn tags_of_a_secret_go_by_the_quota_however_they_come() {
     tag(&mut node, 50).unwrap();
     assert_eq!(refused(&tag(&mut node, 51)), (ErrorCode::InvalidRequest, "The request included too many tags."));
     assert_eq!(refused(&create(&mut node, "b", 5)).0, ErrorCode::InvalidRequest);
-    // The same request again is answered, though it would be refused by now.
+    // A retry succeeds even though a new request would now be rejected.
     create(&mut node, "a", 50).unwrap();
     set(&mut node, Quota::TagsPerSecret, 60);
     tag(&mut node, 60).unwrap();
@@ -166,7 +166,7 @@ fn a_region_has_so_many_secrets_replicas_among_them() {
     set(&mut node, Quota::SecretsPerRegion, 2);
     let outcome = node.create("c", "1", None);
     assert_eq!(refused(&outcome).0, ErrorCode::LimitExceeded);
-    // The same request again is answered.
+    // A retry still succeeds.
     node.create("b", "1", Some("v")).unwrap();
     replicate(&mut node, "a", &["us-west-2"]).unwrap();
     replicate(&mut node, "b", &["us-west-2"]).unwrap();
@@ -240,7 +240,7 @@ fn keys_go_by_their_quotas() {
     for (outcome, refusal) in refusals {
         assert_eq!(refused_by_key(&outcome), refusal);
     }
-    // Existing things stay, and requests within the quotas succeed.
+    // Existing resources remain, and requests within the quotas succeed.
     node.change_key(one, KeyChange::Tag(tags(3))).unwrap();
     node.change_key(one, policy(1_024)).unwrap();
     node.create_alias("c", other).unwrap();

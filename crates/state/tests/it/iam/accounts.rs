@@ -1,4 +1,4 @@
-//! Accounts of tenants: alike inside, nothing to each other, and gone as a whole.
+//! Tenant accounts: uniform behaviour, isolation and deletion.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +46,7 @@ impl Node {
         self.run(Command::ChangeAccount(ChangeAccount { account, change }))
     }
 
-    /// A command of the tenant's root.
+    /// Builds a proposal from the tenant's root.
     fn by_tenant(&self, command: Command) -> Proposal {
         Proposal { principal: Principal::Root(tenant()), ..self.proposal(command) }
     }
@@ -79,7 +79,7 @@ impl Node {
         }
     }
 
-    /// One step of the end of the tenant's account, at a leader's time and a quorum's.
+    /// Runs one purge step on the tenant's account, with the given leader and quorum times.
     #[track_caller]
     fn purge_account(&mut self, stamped: Timestamp, not_after: Timestamp) -> AccountState {
         let command = Command::PurgeAccount(PurgeAccount { account: tenant(), not_after });
@@ -170,7 +170,7 @@ fn names_of_one_account_are_free_in_another() {
     node.tenant_changes(anna(2));
     assert_ne!(node.secret("a").uid, node.state.secret_named(&there("us-east-1"), &name("a")).unwrap().uid);
 
-    // The loss of one root's credential is nothing to the other's decisions.
+    // Revoking one root's credential does not invalidate the other's decisions.
     let decided = node.by_tenant(Command::CreateSecret(node.secret_there("b", &[])));
     node.run(command_of_root()).unwrap();
     node.apply(decided).unwrap();
@@ -182,7 +182,7 @@ fn names_of_one_account_are_free_in_another() {
     assert_eq!(node.apply(late), Err(Refusal::Conflict));
 }
 
-/// Switches the root access key of the first account off.
+/// Returns a command that deactivates the bootstrap account's root access key.
 fn command_of_root() -> Command {
     command(IdentityChange::UpdateAccessKey { id: bootstrap_command().access_key_id, active: false })
 }
@@ -216,7 +216,8 @@ fn nobody_of_a_closed_account_does_anything_and_all_is_there_when_it_is_opened_a
     }
     let certificate = CertificateName::Uri("conclave://cluster/tenant/AKIATENANT".into());
     assert_eq!(node.state.principal_of_binding(node.state.binding(&certificate).unwrap()), None);
-    // These commands were decided before, by a user of the account and by one of another account that it had let in.
+    // These commands were authorized before the closure, for a user of the account and for a user with cross-account
+    // access.
     for proposal in early {
         assert_eq!(node.apply(proposal), Err(Refusal::Conflict));
     }
@@ -232,7 +233,7 @@ fn nobody_of_a_closed_account_does_anything_and_all_is_there_when_it_is_opened_a
     node.tenant_does(delete()).unwrap();
 }
 
-/// An account with some of everything, beside a first one that has the same.
+/// Returns a node whose tenant and bootstrap accounts both have resources of every kind.
 fn furnished() -> Node {
     let mut node = Node::with_tenant();
     node.create("a", "1", Some("v")).unwrap();
@@ -294,7 +295,7 @@ fn a_window_that_has_ended_leaves_nothing_but_the_id() {
     }
     let left = records_of(&node.state);
     let of_the_rest = |record: &&Record| {
-        // Grants of destroyed keys go later, and what is known of the keys stays.
+        // Grants on destroyed keys are removed later, and key tombstones remain.
         !matches!(record, Record::Proposal(_) | Record::DestroyedKey(_) | Record::Grant(_))
     };
     let expected = without - 1 + 1 + 2;
@@ -319,7 +320,7 @@ fn a_large_account_goes_step_by_step_and_not_back() {
     let end = Timestamp::from_millis(node.now.as_millis() + 7 * DAY_MS);
     assert_eq!(node.purge_account(end, end), AccountState::Purging);
     assert_eq!(refused(&node.account(tenant(), AccountChange::Reopen)).0, ErrorCode::InvalidRequest);
-    // The purge goes on, also if the clocks have gone back.
+    // The purge continues even if the clocks go backwards.
     assert_eq!(node.purge_account(Timestamp::ZERO, Timestamp::ZERO), AccountState::Purged);
     assert_eq!(node.state.secret_count(), 1);
 }
@@ -344,7 +345,7 @@ fn whether_somebody_of_another_account_is_there_is_not_told() {
     let mut changed = node.secret("a").last_changed;
     for command in [there.clone(), nowhere.clone(), of_none, there, nowhere.clone(), nowhere] {
         node.run(command).unwrap();
-        // Also when it says what it said before: the one that it names may have come meanwhile.
+        // Even an identical policy counts as a change: the principal may have been created in the meantime.
         assert!(node.secret("a").last_changed > changed);
         changed = node.secret("a").last_changed;
     }
@@ -366,7 +367,7 @@ fn what_is_of_no_account_is_found_out() {
     assert_eq!(gone.unwrap_err().why, "is missing");
 }
 
-/// A snapshot sends records in this order, and a receiver refuses all of a snapshot in another one.
+/// A snapshot sends records in key order, and the receiver rejects a snapshot in any other order.
 #[test]
 fn records_of_every_kind_are_in_the_order_of_their_keys() {
     let mut node = Node::with_tenant();

@@ -1,4 +1,4 @@
-//! The promises of identities, one test each.
+//! IAM identities, with one test per guarantee.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ fn role_of(node: &Node, id: UniqueId) -> Principal {
     node.state.role(&id).unwrap().session(session("web"))
 }
 
-/// The names of the policies of a principal, and that of its boundary.
+/// Returns the names of a principal's policies and of its permissions boundary.
 fn names(node: &Node, principal: &Principal) -> (Vec<String>, Option<String>) {
     let policies = node.state.principal_policies(principal).unwrap();
     let identity = policies.identity.iter().map(|named| named.name.to_owned()).collect();
@@ -72,7 +72,7 @@ fn a_namesake_inherits_nothing() {
     assert_eq!(names(&node, &new), (Vec::new(), None));
     assert!(!node.state.principal_unchanged_since(&old, node.index));
 
-    // The trust policy goes on to mean the one who is gone.
+    // The trust policy still refers to the deleted user.
     let trusts = |node: &Node, id: UniqueId| {
         let role = node.state.role(&node.state.id_of_arn("arn:aws:iam::123456789012:role/ops").unwrap()).unwrap();
         let subject = policy::Subject {
@@ -89,7 +89,7 @@ fn a_namesake_inherits_nothing() {
     assert!(trusts(&node, anna) && !trusts(&node, again));
     node.state = rebuilt(node.state.records()).unwrap();
     assert!(trusts(&node, anna) && !trusts(&node, again));
-    // A policy that is written again means the principal that has the ARN now.
+    // Rewriting the policy binds it to the principal that now has the ARN.
     node.change_identity(I::UpdateTrustPolicy { role: id, document: trusted }).unwrap();
     assert!(!trusts(&node, anna) && trusts(&node, again));
 }
@@ -138,7 +138,7 @@ fn names_are_unique_ignoring_case_and_found_in_their_own() {
     node.change_identity(rename(anna, "ANNA")).unwrap();
     node.change_identity(create("bert")).unwrap();
     assert_eq!(refusal(&node.change_identity(rename(other, "Anna"))), R::EntityAlreadyExists);
-    // Each kind has names of its own.
+    // Each identity kind has its own namespace.
     node.create_group("anna");
     node.create_role("anna");
     node.create_policy("anna", "s:A");
@@ -215,7 +215,7 @@ fn nothing_goes_before_what_belongs_to_it() {
     }
     node.change_identity(I::SetBoundary { of: anna, policy: customer }).unwrap();
     assert_eq!(refusal(&node.change_identity(I::DeletePolicy(policy))), R::PolicyIsBoundary);
-    // A boundary goes with its user.
+    // Deleting a user also removes its boundary.
     node.change_identity(I::DeleteUser(anna)).unwrap();
 
     node.bind("urn:role", Holder::Role { role, session: session("web") }).unwrap();
@@ -239,7 +239,7 @@ fn nothing_goes_before_what_belongs_to_it() {
     assert_eq!(refusal(&node.change_identity(delete(9))), R::NoSuchVersion);
     node.change_identity(delete(2)).unwrap();
     node.change_identity(I::DeletePolicy(policy)).unwrap();
-    // Nothing of all that is left.
+    // Nothing is left behind.
     assert_eq!(rebuilt(node.state.records()), Ok(node.state.clone()));
     assert!(IdentityKind::ALL.iter().all(|kind| node.state.identity_count(account(), *kind) == 0));
     assert_eq!(node.state.bindings(None).count(), 1, "that of the root is");
@@ -262,7 +262,7 @@ fn what_is_not_there_is_named() {
     for uri in ["", &"u".repeat(limits::CERTIFICATE_NAME_BYTES + 1)] {
         assert_eq!(refusal(&node.bind(uri, Holder::User(anna))), R::BadCertificateName);
     }
-    // An id of the wrong kind names no identity.
+    // An ID of the wrong kind matches no identity.
     let gone = id(IdentityKind::Policy, 77);
     assert_eq!(node.attach(anna, PolicyRef::Customer(gone)), Err(Refusal::Conflict));
     assert_eq!(node.attach(anna, PolicyRef::Customer(group)), Err(Refusal::Conflict));
@@ -287,7 +287,7 @@ fn tags_keep_the_case_of_their_keys_and_are_found_without() {
     assert_eq!(refusal(&node.change_identity(I::Tag { of: anna, tags: many })), R::TagQuota);
 }
 
-/// Each quota lets in what it allows, and no more.
+/// Each quota allows exactly its limit.
 #[test]
 fn quotas_are_those_of_aws() {
     let mut node = Node::new();
@@ -314,7 +314,7 @@ fn quotas_are_those_of_aws() {
             node.attach(of, *policy).unwrap();
         }
         assert_eq!(refusal(&node.attach(of, policies[limits::ATTACHED_POLICIES])), R::AttachmentQuota);
-        // An attached policy may be attached again.
+        // Reattaching an attached policy is allowed.
         node.attach(of, policies[0]).unwrap();
     }
     let policy = node.create_policy("versions", "s:A");
@@ -333,7 +333,7 @@ fn quotas_are_those_of_aws() {
         let padded = spaced_outside_strings(&sized(most - 1_000));
         assert!(padded.len() > most - 1_000);
         node.put_inline(of, "two", padded).unwrap();
-        // A policy that replaces itself may be as long as all may be together.
+        // A replacement policy may use the whole aggregate size limit.
         node.change_identity(I::DeleteInlinePolicy { of, name: policy_name("two") }).unwrap();
         node.put_inline(of, "one", sized(most)).unwrap();
     }
@@ -347,7 +347,7 @@ fn quotas_are_those_of_aws() {
     assert_eq!(refusal(&node.put_inline(role, "one", blank)), R::InlineQuota);
 }
 
-/// White space that is not part of any text.
+/// Adds whitespace outside the JSON strings.
 fn spaced_outside_strings(text: &str) -> Arc<str> {
     text.replace(r#","#, ",\n    ").into()
 }
@@ -373,7 +373,7 @@ fn an_account_has_so_many_of_each_kind_and_no_more() {
             }
         };
         for number in 0..most {
-            // Without the fixture, which checks the whole state after each command.
+            // Bypass the fixture, which checks the whole state after each command.
             let proposal = node.proposal(command(create(number)));
             node.index += 1;
             node.state.apply(node.index, node.appended(proposal)).unwrap();
@@ -402,7 +402,7 @@ fn last_uses_are_no_changes_of_access_and_go_with_their_keys() {
     assert_eq!((last.at, &last.region, &*last.service), (node.now, &region, "secretsmanager"));
     assert_eq!(node.state.last_use(&key("AKIANOBODY")), None);
     assert!(node.state.grants_the_same_as(&before));
-    // Neither after log time nor back.
+    // The date is capped at log time and never decreases.
     let ahead = vec![used(&node, "AKIAANNA", 9)];
     node.run(Command::KeysUsed(KeysUsed { uses: ahead })).unwrap();
     assert_eq!(node.state.last_use(&key("AKIAANNA")).unwrap().at, node.now);
@@ -441,7 +441,7 @@ fn credentials_prove_who_has_them_as_he_is_called_now() {
     assert_eq!(node.state.binding(&CertificateName::Dns("urn:web".into())), None);
 }
 
-/// A world in which everything that a decision can rest on is there.
+/// A fixture with everything that an authorization decision can depend on.
 struct Basis {
     node: Node,
     anna: UniqueId,
@@ -449,7 +449,7 @@ struct Basis {
     group: UniqueId,
     free_group: UniqueId,
     role: UniqueId,
-    /// Attached to anna, to her group, to the role, and the boundary of anna and of the role.
+    /// In order: attached to anna, to her group and to the role; then the boundaries of anna and of the role.
     policies: [UniqueId; 5],
     unused: UniqueId,
 }
@@ -486,7 +486,7 @@ impl Basis {
         Self { node, anna, other, group, free_group, role, policies, unused }
     }
 
-    /// Returns whether a decision of `principal` before a change is carried out after it.
+    /// Returns whether a command authorized for `principal` before `change` is still applied after it.
     fn holds(&self, principal: &Principal, change: &I) -> bool {
         let mut node = self.node.clone();
         let decided_at = node.index;
@@ -500,7 +500,7 @@ impl Basis {
             return true;
         }
         assert_eq!(early, Err(Refusal::Conflict), "{change:?}");
-        // Decided on what there is now it is carried out, if the caller is still there.
+        // Reauthorized on the current state, the command succeeds if the caller still exists.
         let now = Proposal { id: types::ProposalId([9; 16]), ..proposal(&node, node.index) };
         let there = node.state.principal_policies(principal).is_some();
         assert_eq!(node.apply(now).is_ok(), there, "{change:?}");
@@ -600,10 +600,10 @@ fn what_a_decision_does_not_rest_on_leaves_it_in_force() {
         I::AttachPolicy { to: free_group, policy: BUILT_IN },
         I::SetDefaultPolicyVersion { policy: unused, version: 2 },
         I::SetDefaultPolicyVersion { policy: of_role, version: 2 },
-        // A version without force says nothing.
+        // A non-default version has no effect.
         I::CreatePolicyVersion { policy: own, document: document("s:C"), set_default: false },
         I::DeletePolicyVersion { policy: own, version: 2 },
-        // A new credential takes nothing away.
+        // A new credential revokes nothing.
         I::CreateAccessKey { owner: Owner::User(anna), id: key("AKIANEW"), secret: b"s".as_slice().into() },
         I::CreateUser(new_user(id(IdentityKind::User, 999), "new")),
         I::DeleteUser(other),
@@ -619,7 +619,7 @@ fn what_a_decision_does_not_rest_on_leaves_it_in_force() {
     }
 }
 
-/// A decision on an identity that has changed since is made again.
+/// A command that targets an identity conflicts if the identity has changed since it was decided.
 #[test]
 fn a_change_of_an_identity_voids_what_was_decided_about_it() {
     let basis = Basis::new();

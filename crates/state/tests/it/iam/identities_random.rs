@@ -22,7 +22,7 @@ use crate::support::iam::{
 };
 use crate::support::node::{Node, account};
 
-/// The texts of a principal's policies, and that of its boundary.
+/// The documents of a principal's policies and of its permissions boundary.
 type Texts = (Vec<Arc<str>>, Option<Arc<str>>);
 /// The permissions of a principal at a log index.
 type Sight = (u64, Option<Texts>);
@@ -34,7 +34,7 @@ const KEYS: [&str; 4] = ["AKIA1", "AKIA2", "AKIA3", "AKIA4"];
 const URIS: [&str; 2] = ["urn:1", "urn:2"];
 const TAGS: [&str; 3] = ["Team", "team", "x"];
 
-/// A change whose parts are looked up among the present and former identities when it is made.
+/// A change whose operands are picked from the current and deleted identities when it runs.
 #[derive(Clone, Debug)]
 struct Draft {
     what: u8,
@@ -81,7 +81,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A user, a group, a role or a policy: all of them have a place for everything.
+/// A user, group, role or policy. One struct has the fields of all four.
 #[derive(Clone, Debug, Default)]
 struct Entity {
     name: String,
@@ -90,7 +90,7 @@ struct Entity {
     attached: Vec<PolicyRef>,
     inline: BTreeMap<String, Arc<str>>,
     groups: BTreeSet<UniqueId>,
-    /// By lower-case key.
+    /// Keyed by the lowercased tag key.
     tags: BTreeMap<String, (String, String)>,
     versions: BTreeMap<u32, Arc<str>>,
     default: u32,
@@ -106,7 +106,7 @@ struct Model {
     root_touched: u64,
 }
 
-/// The expected refusal of a change.
+/// The expected rejection of a change.
 enum Refused {
     Conflict,
     Because(R),
@@ -123,7 +123,7 @@ fn length(text: &str) -> usize {
 }
 
 impl Model {
-    /// Returns whether a principal exists and the basis of its decisions is as old as that.
+    /// Returns whether the principal exists and nothing that its decisions depend on has changed since `at`.
     fn is_settled(&self, principal: &Principal, at: u64) -> bool {
         let Some(id) = principal.unique_id() else {
             return *principal == Principal::System || self.root_touched <= at;
@@ -140,7 +140,7 @@ impl Model {
         basis.iter().all(|id| self.entities[id].touched <= at)
     }
 
-    /// The texts of a principal's policies and its boundary, as they are looked up by hand.
+    /// Returns a principal's policy and boundary documents by naive lookup.
     fn texts(&self, id: UniqueId) -> Option<Texts> {
         let entity = self.entities.get(&id)?;
         let managed = |policy: &PolicyRef| match policy {
@@ -179,7 +179,7 @@ impl Model {
         must(!self.is_bound(id), R::MustUnbindCertificates)
     }
 
-    /// Returns whether the identities that a change concerns exist and are as old as that.
+    /// Returns whether the identities that a change targets exist and are unchanged since `at`.
     fn targets_are_settled(&self, change: &I, at: u64) -> bool {
         let there = |id: &UniqueId| self.entities.get(id).is_some_and(|entity| entity.touched <= at);
         let policy = |policy: &PolicyRef| match policy {
@@ -225,7 +225,7 @@ impl Model {
             | I::RevokeSessions(id)
             | I::Tag { of: id, .. }
             | I::Untag { of: id, .. } => there(id),
-            // These changes have tests of their own.
+            // These changes are tested separately.
             I::CreateMfaDevice(_)
             | I::DeleteMfaDevice(_)
             | I::ChangeMfaDevice { .. }
@@ -447,9 +447,9 @@ impl Model {
 struct World {
     node: Node,
     model: Model,
-    /// All ids that were ever drawn, the root's place aside.
+    /// Every ID generated so far, excluding root.
     drawn: Vec<UniqueId>,
-    /// The principals that have ever existed, with their permissions by log index.
+    /// Every principal that has ever existed, with its permissions by log index.
     seen: BTreeMap<UniqueId, (Principal, Vec<Sight>)>,
     checkpoint: State,
     store: Records,
@@ -465,10 +465,10 @@ impl World {
         Self { node, model, drawn: Vec::new(), seen: BTreeMap::new(), checkpoint, store }
     }
 
-    /// One of a kind that was ever drawn; a stranger where there was none.
+    /// Picks a previously generated ID of this kind, or an unknown ID if there is none.
     fn one(&self, kind: IdentityKind, which: Index) -> UniqueId {
         let of: Vec<_> = self.drawn.iter().filter(|id| id.kind() == kind).collect();
-        // The younger half comes up more often, or most would be gone.
+        // Prefer identities that still exist; otherwise most picks would be deleted ones.
         let live: Vec<_> = of.iter().filter(|id| self.model.entities.contains_key(id)).collect();
         match (which.index(8), live.is_empty(), of.is_empty()) {
             (1.., false, _) => **live[which.index(live.len())],
@@ -493,7 +493,7 @@ impl World {
         let Draft { what, ids: [one, two], name, path: at, inline, key: key_text, uri, tag: tag_key, .. } = *draft;
         let Draft { text, flag, number, .. } = *draft;
         let fresh = |kind| id(kind, self.node.index + 1);
-        // One is too long for a user by itself, the other beside another one.
+        // One size exceeds a user's limit by itself, the other only together with a second policy.
         let filler = if text == 0 { "x".repeat(if flag { 2_100 } else { 1_100 }) } else { String::new() };
         let document = document(&format!("s:A{text}{filler}"));
         let at = at.map(path);
@@ -604,7 +604,7 @@ impl World {
         self.check_principals();
     }
 
-    /// Two nodes come to the same.
+    /// Checks that two nodes reach the same state.
     fn apply_to_a_copy(&self, proposal: &Proposal) {
         let mut one = rebuilt(self.node.state.records()).unwrap();
         let mut two = self.node.state.clone();
@@ -672,7 +672,7 @@ impl World {
         }
     }
 
-    /// Each principal has exactly the policies that it should have, and knows since when.
+    /// Checks each principal's policies, and when they last changed.
     fn check_principals(&mut self) {
         let (state, now) = (&self.node.state, self.node.index);
         for id in &self.drawn {
@@ -700,7 +700,8 @@ impl World {
             for at in now.saturating_sub(6)..=now {
                 let unchanged = state.principal_unchanged_since(principal, at);
                 assert_eq!(unchanged, self.model.is_settled(principal, at), "{principal:?} since {at} at {now}");
-                // The check does not depend on the model's rules: a principal with other permissions then has changed.
+                // Independently of the model's rules, a principal whose permissions differed then must be reported as
+                // changed.
                 let then = history.iter().rev().find(|(index, _)| *index <= at);
                 assert!(!unchanged || then.is_none_or(|(_, then)| *then == expected), "{principal:?} since {at}");
             }
@@ -743,7 +744,7 @@ fn random_histories_of_identities_are_those_of_the_model() {
     }
 }
 
-/// The drafts reach every outcome that they can reach, or the histories would say little.
+/// The generator must reach every possible outcome, or the randomized test would prove little.
 #[test]
 fn random_histories_of_identities_come_upon_everything() {
     let mut runner = TestRunner::new_with_rng(

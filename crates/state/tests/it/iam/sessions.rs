@@ -1,4 +1,4 @@
-//! The beginnings and ends of sessions: revocations, MFA devices, identity providers.
+//! Starting and revoking sessions: revocation, MFA devices and identity providers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,7 +98,7 @@ fn a_code_is_good_once_and_never_after_a_later_one() {
     for step in [101, 102] {
         assert_eq!(refusal(&node.change_identity(used(step))), R::MfaCodeUsed);
     }
-    // Two nodes have decided on the same state that the code is good.
+    // Two nodes accepted the same code on the same state.
     let decided_at = node.index;
     let root = Principal::Root(crate::support::node::account());
     let outcomes = [0; 2].map(|_| {
@@ -130,7 +130,7 @@ fn wrong_codes_have_a_device_rest_longer_and_longer() {
         let now = rest(&node);
         assert!(now > longest || now == limits::LONGEST_MFA_REST, "{now:?} after {longest:?}");
         longest = now;
-        // Neither a right nor a wrong code counts now.
+        // During the lockout, neither correct nor incorrect codes count.
         assert_eq!(refusal(&node.change_identity(used(200))), R::MfaDeviceRests);
         assert_eq!(refusal(&node.change_identity(of_device(MfaChange::Fail))), R::MfaDeviceRests);
         node.now = Timestamp::from_millis(node.now.as_millis() + u64::try_from(now.as_millis()).unwrap() + 1);
@@ -224,7 +224,7 @@ fn providers_come_change_and_go() {
     let decided_at = node.index;
     node.change_identity(I::ChangeOidcProvider(changed.clone())).unwrap();
     assert_eq!(node.state.oidc_provider(&facts.arn).unwrap().facts, changed);
-    // The change was decided on the provider as it was.
+    // This change was decided on the previous version of the provider.
     let root = Principal::Root(crate::support::node::account());
     let late = node.proposal_of(root, decided_at, command(I::ChangeOidcProvider(facts.clone())));
     assert_eq!(node.apply(late), Err(Refusal::Conflict));

@@ -1,4 +1,4 @@
-//! Aliases: one key each, unique in the region.
+//! Key aliases: each refers to one key and is unique within its region.
 
 use state::{Command, CreateAlias, CreateKey, KeyChange, KeyRefusal, Refusal};
 use types::limits;
@@ -34,10 +34,10 @@ fn a_key_about_to_go_gets_no_alias_and_keeps_those_that_it_has() {
     node.change_key(going, KeyChange::ScheduleDeletion { window_days: 7 }).unwrap();
     assert_eq!(refused_by_key(&node.create_alias("new", going)), KeyRefusal::PendingDeletion);
     assert_eq!(refused_by_key(&node.update_alias("moved", going)), KeyRefusal::PendingDeletion);
-    // The alias cannot even keep the name that it has.
+    // Even an update to the alias's current target is rejected.
     assert_eq!(refused_by_key(&node.update_alias("kept", going)), KeyRefusal::PendingDeletion);
     node.update_alias("kept", other).unwrap();
-    // A key that is disabled is named like every other.
+    // A disabled key can still get aliases.
     node.change_key(other, KeyChange::Disable).unwrap();
     node.create_alias("of-disabled", other).unwrap();
 }

@@ -1,4 +1,4 @@
-//! Grants: made, listed, ended, and never changed.
+//! Key grants: creation, listing and revocation. Grants are immutable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ fn grants_are_listed_in_the_order_in_which_they_came() {
     let [one, other] = [1, 2].map(|number| node.create_key(number));
     let [plain, owned] = [terms(None, "a", None), terms(None, "a", Some("owner"))];
     for (number, (key, terms)) in (0..).zip([(one, &plain), (other, &owned), (one, &owned), (one, &plain)]) {
-        // Ids are drawn at random: their order is another.
+        // Grant IDs are random, so their order differs from creation order.
         let outcome = node.change_key(key, grant(9 - number, terms));
         assert_eq!(outcome, Ok(Applied::Granted { key, grant: grant_id(9 - number) }));
     }
@@ -44,7 +44,7 @@ fn a_grant_with_a_name_is_made_once() {
     node.change_key(one, grant(1, &named)).unwrap();
     assert_eq!(node.change_key(one, grant(2, &named)), Ok(Applied::Granted { key: one, grant: grant_id(1) }));
     assert_eq!(node.state.grant_count(&one), 1);
-    // A grant with other terms under the name, or the same without a name, or on another key, is another grant.
+    // Different terms, no name or a different key each create a separate grant.
     node.change_key(one, grant(3, &terms(Some("n"), "b", None))).unwrap();
     node.change_key(one, grant(4, &terms(None, "a", None))).unwrap();
     node.change_key(one, grant(5, &terms(None, "a", None))).unwrap();
@@ -75,7 +75,7 @@ fn the_end_of_a_grant_is_a_change_of_its_key_and_its_beginning_is_none() {
 
 #[test]
 fn a_key_has_so_many_grants() {
-    // The default is AWS's, and takes long to reach.
+    // The default matches AWS and would take too long to reach.
     assert_eq!(Quota::GrantsPerKey.default_value(), 50_000);
     let last = 2_000;
     let mut node = Node::new();
@@ -83,7 +83,7 @@ fn a_key_has_so_many_grants() {
     let id = node.create_key(1);
     let plain = terms(None, "a", Some("owner"));
     for number in 0..last {
-        // Without the checks of every command, which are those of the whole state.
+        // Skip the per-command invariant checks, which scan the whole state.
         let proposal = node.proposal(Command::ChangeKey(state::ChangeKey { key: id, change: grant(number, &plain) }));
         node.index += 1;
         node.state.apply(node.index, node.appended(proposal)).unwrap();
@@ -98,7 +98,7 @@ fn a_key_has_so_many_grants() {
     assert!(changes <= 4, "counters, the key, the grant and a result, and not {changes}");
 }
 
-/// Pairs in the notation `a=1 b=2`.
+/// Parses pairs written as `a=1 b=2`.
 fn pairs<T: From<&'static str> + Ord>(text: &'static str) -> BTreeMap<T, T> {
     let pair = |pair: &'static str| pair.split_once('=').map(|(key, value)| (key.into(), value.into()));
     text.split(' ').filter_map(pair).collect()
@@ -151,7 +151,7 @@ fn a_grant_is_found_by_exactly_the_uses_that_it_permits() {
             assert_eq!(finds(&node, *key, "anna", &wanted, None), wanted.is_permitted_by(terms), "{wanted:?}");
             assert!(!finds(&node, *key, "another", &wanted, None));
         }
-        // Among all of them too, and if only the younger ones count.
+        // The same holds with all grants on one key, and when only newer grants count.
         for after in [0, 100, 140, 200, 300].map(Some) {
             let mut younger = node.state.grants_of(&all, after);
             let expected = younger.any(|grant| wanted.is_permitted_by(&grant.terms));
@@ -164,7 +164,7 @@ fn a_grant_is_found_by_exactly_the_uses_that_it_permits() {
     assert!(!finds(&node, all, "anna", &GrantUse { operation: Decrypt, context: None, granting: None }, None));
 }
 
-/// The steps that a search takes among so many grants to one principal, each for another context.
+/// Returns the number of lookup steps among `count` grants to one principal, each with a different encryption context.
 fn steps_among(count: u32) -> u64 {
     let mut node = Node::new();
     let key = node.create_key(1);
@@ -176,7 +176,7 @@ fn steps_among(count: u32) -> u64 {
             _ => GrantConstraints { subset: None, equals: Some(of_one) },
         };
         let terms = constrained("anna", &[GrantOperation::Decrypt], constraints);
-        // Without the checks of every command, which are those of the whole state.
+        // Skip the per-command invariant checks, which scan the whole state.
         let proposal = node.proposal(Command::ChangeKey(state::ChangeKey { key, change: grant(number, &terms) }));
         node.index += 1;
         node.state.apply(node.index, node.appended(proposal)).unwrap();

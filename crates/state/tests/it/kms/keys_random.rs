@@ -31,7 +31,7 @@ enum Step {
     Schedule(u8, u32),
     Cancel(u8),
     Rotation(u8, Option<u32>),
-    /// With the number that comes next, or one that was seen before.
+    /// Rotates with the next material number or with a stale one.
     Rotate {
         key: u8,
         is_next: bool,
@@ -49,19 +49,19 @@ enum Step {
     CreateAlias(&'static str, u8),
     UpdateAlias(&'static str, u8),
     DeleteAlias(&'static str),
-    /// A new secret, or another value of it, under a key.
+    /// Creates a secret or adds a value to it, under a key.
     Write {
         secret: &'static str,
         key: u8,
     },
-    /// One step over all secrets, by the present leader.
+    /// Runs one rewrap step over all secrets, as the current leader.
     Rewrap(u8),
     Purge {
         days: u64,
     },
-    /// Days that pass.
+    /// Advances the clock by this many days.
     Pass(u64),
-    /// The next decision is made that many entries behind.
+    /// Makes the next decision this many log entries behind.
     Lag(u64),
     Checkpoint,
 }
@@ -103,21 +103,19 @@ enum Life {
     Going(Timestamp),
 }
 
-/// The model of a key.
 #[derive(Clone, Debug)]
 struct ModelKey {
     life: Life,
     materials: u32,
     on_demand: usize,
-    /// Period and the moment that it counts from.
+    /// The rotation period and the time it counts from.
     rotation: Option<(u32, Timestamp)>,
     grants: BTreeMap<u32, bool>,
     changed_at: u64,
-    /// Time when something was last taken from the principals that use the key.
+    /// Log index of the last change that reduced access to the key.
     narrowed_at: u64,
 }
 
-/// The expected result of a command.
 #[derive(Debug, PartialEq, Eq)]
 enum Expected {
     Done,
@@ -129,9 +127,9 @@ struct World {
     node: Node,
     keys: BTreeMap<u8, ModelKey>,
     destroyed: BTreeSet<u8>,
-    /// Name, key, and the index of the last change.
+    /// Maps each alias name to its key and the log index of its last change.
     aliases: BTreeMap<&'static str, (u8, u64)>,
-    /// The key and the material of each secret's versions.
+    /// The key and material number of each version of each secret.
     secrets: BTreeMap<&'static str, Vec<(u8, u32)>>,
     lag: u64,
     checkpoint: state::State,
@@ -146,7 +144,8 @@ impl World {
         Self { node, keys, destroyed, aliases, secrets, lag: 0, checkpoint, store }
     }
 
-    /// The index that the next command is decided at: after the bootstrap, and not before what has been forgotten.
+    /// Returns the log index at which the next command is decided: after bootstrap, and not before the oldest retained
+    /// result.
     fn decided_at(&self) -> u64 {
         let oldest = self.node.state.proposals().forgotten_through().max(1);
         self.node.index.saturating_sub(self.lag).max(oldest)
@@ -159,12 +158,12 @@ impl World {
         self.node.apply_unwritten(self.node.now, proposal)
     }
 
-    /// Returns whether a decision on the key is too old, or the key does not exist.
+    /// Returns whether the key does not exist or has changed since the decision.
     fn is_void(&self, key: u8) -> bool {
         self.keys.get(&key).is_none_or(|key| key.changed_at > self.decided_at())
     }
 
-    /// The rule of a change by the state of its key.
+    /// Returns the expected result of a change, given the key's state.
     fn allowed(&self, key: u8, while_disabled: bool, while_going: bool) -> Expected {
         match self.keys.get(&key).map(|key| key.life) {
             _ if self.is_void(key) => Expected::Conflict,
@@ -174,7 +173,8 @@ impl World {
         }
     }
 
-    /// The same of a command that has the key wrap something: what has only given more does not count.
+    /// Returns the expected result of a command that encrypts with the key. Changes that only widen access do not
+    /// conflict.
     fn allowed_to_use(&self, key: u8) -> Expected {
         match self.keys.get(&key) {
             Some(model) if model.narrowed_at > self.decided_at() => Expected::Conflict,
@@ -349,7 +349,7 @@ impl World {
         }
     }
 
-    /// The key of an alias, unless the alias or the key has changed since the decision.
+    /// Returns the alias's key, unless the alias or the key has changed since the decision.
     fn known_alias(&self, name: &str) -> Option<u8> {
         let (number, changed_at) = *self.aliases.get(name)?;
         (changed_at <= self.decided_at() && !self.is_void(number)).then_some(number)
@@ -367,7 +367,7 @@ impl World {
             let put = self.node.put_command(secret, &versions.to_string(), "", "AWSCURRENT");
             Command::PutSecretValue(state::PutSecretValue { value, ..put })
         };
-        // A decision is on the secret too, which nothing else changes here.
+        // The decision also depends on the secret, but nothing else changes it here.
         check(&self.run(command), &expected);
         if expected == Expected::Done {
             self.secrets.entry(secret).or_default().push((number, material));
@@ -393,7 +393,7 @@ impl World {
         }
         let expected = match self.allowed_to_use(number) {
             Expected::Done if job.finished.is_some() => Expected::Conflict,
-            // The end of the job is checked before the state of the key, and that before the job's step.
+            // The checks run in this order: job finished, key state, job step.
             expected => expected,
         };
         let to = KeyVersion { key: id, material: job.material };
@@ -430,12 +430,12 @@ impl World {
         assert_eq!(self.store, records_of(&self.node.state));
         let restarted = rebuilt(self.store.clone()).expect("a checkpoint can be loaded");
         assert_eq!(restarted, self.node.state);
-        // From here on it goes on as one that was restarted.
+        // Continue as if the node had restarted.
         self.node.state = restarted;
         self.checkpoint = self.node.state.clone();
     }
 
-    /// The state says what the model says.
+    /// Asserts that the state matches the model.
     fn compare(&self) {
         let state = &self.node.state;
         for number in 1..5 {

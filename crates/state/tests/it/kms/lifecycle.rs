@@ -1,4 +1,4 @@
-//! The life of keys: the changes that each state takes, and the remains of a key.
+//! Key lifecycle: the changes allowed in each key state, and what remains after destruction.
 
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ fn an_id_that_is_taken_is_drawn_again() {
     );
 }
 
-/// AWS's table of key states, operation by operation.
+/// Follows AWS's table of key states, operation by operation.
 #[test]
 fn each_change_is_refused_in_the_states_that_the_table_says() {
     use KeyRefusal::{Disabled, NotPendingDeletion, PendingDeletion};
@@ -135,7 +135,7 @@ fn the_key_of_the_service_comes_with_its_alias_and_only_once() {
     node.run(Command::CreateKey(own(1))).unwrap();
     let found = node.state.key_of_alias(&namespace(), &alias("aws/secretsmanager")).unwrap();
     assert_eq!((found.id, found.next_rotation()), (key(1), Some(START.plus_days(365))));
-    // Another node has proposed it too.
+    // Another node proposed the same key concurrently.
     assert_eq!(node.run(Command::CreateKey(own(2))), Err(Refusal::Conflict));
     assert!(node.state.encryption_key(&key(2)).is_none());
     for outcome in [node.delete_alias("aws/secretsmanager"), node.update_alias("aws/secretsmanager", key(1))] {
@@ -207,7 +207,7 @@ fn a_rotation_adds_material_and_keeps_the_old() {
     assert_eq!((rotated.material_numbered(0), rotated.material_numbered(3)), (None, None));
     let rotations: Vec<_> = rotated.rotated().map(|(number, rotation)| (number, rotation.at, rotation.kind)).collect();
     assert_eq!(rotations, [(2, node.now, RotationKind::OnDemand)]);
-    // Two that were sealed for one number.
+    // Two proposers sealed material for the same version number.
     for number in [0, 1, 2, 4, u32::MAX] {
         assert_eq!(node.change_key(id, rotate(number, RotationKind::OnDemand)), Err(Refusal::Conflict));
     }
@@ -229,7 +229,7 @@ fn a_key_rotates_by_itself_when_its_period_is_over_and_it_is_enabled() {
     assert_eq!(node.key(id).next_rotation(), Some(due));
     node.pass(90 * DAY_MS - 1);
     assert_eq!(node.change_key(id, rotate(2, RotationKind::Automatic)), Err(Refusal::Conflict), "not due");
-    // Another period does not begin anew.
+    // Changing the period does not restart it.
     node.change_key(id, KeyChange::Rotation(Some(100))).unwrap();
     assert_eq!(node.key(id).next_rotation(), Some(START.plus_days(100)));
     node.change_key(id, KeyChange::Rotation(Some(90))).unwrap();
@@ -242,7 +242,7 @@ fn a_key_rotates_by_itself_when_its_period_is_over_and_it_is_enabled() {
     node.change_key(id, rotate(2, RotationKind::Automatic)).unwrap();
     assert_eq!(node.key(id).next_rotation(), Some(node.now.plus_days(90)));
     assert_eq!(node.state.rotations_due(node.now).count(), 0);
-    // On demand does not move the next one.
+    // An on-demand rotation does not move the next scheduled one.
     node.pass(DAY_MS);
     node.change_key(id, rotate(3, RotationKind::OnDemand)).unwrap();
     assert_eq!(node.state.rotations_due(node.now.plus_days(89)).count(), 1);
@@ -338,7 +338,7 @@ fn only_so_many_destroyed_keys_are_remembered() {
     };
     let batches = u16::try_from(limits::DESTROYED_KEYS / 64 + 1).unwrap();
     for batch in 0..batches {
-        // Without the checks of every command, which are those of the whole state.
+        // Skip the per-command invariant checks, which scan the whole state.
         for id in ids(batch) {
             let create = Command::CreateKey(CreateKey { key: id, ..create_key_command(0) });
             for command in [
@@ -421,8 +421,7 @@ fn keys_are_sealed_again_in_their_places_and_nothing_counts_as_changed() {
     assert_eq!(node.state.invariants(), Ok(()));
     assert_eq!(rebuilt(node.state.records()).unwrap(), node.state);
 
-    // A wrap that was made of a vanished version changes nothing, and neither does one by a material that does not
-    // exist.
+    // A reseal has no effect if the ciphertext it replaces is gone, or if the key material does not exist.
     let state = node.state.clone();
     let mut late: Vec<_> = all.iter().map(|(key, from)| resealed(key.clone(), from, "late")).collect();
     late.push(resealed(SealedKey::Material { key: own, number: 0 }, &bytes("x"), "late"));
@@ -465,7 +464,7 @@ fn what_was_sealed_before_terms_were_retired_is_a_conflict() {
     let reseal = |node: &Node, to| {
         Command::Reseal(Reseal { keys: vec![resealed(material.clone(), &sealed_of(node, &material), to)] })
     };
-    // A further term makes no command void.
+    // Adding a barrier key term invalidates no command.
     let command = reseal(&node, "second");
     assert_eq!(node.apply(late(&node, command)), Ok(Applied::Resealed));
 
@@ -476,7 +475,7 @@ fn what_was_sealed_before_terms_were_retired_is_a_conflict() {
         assert_eq!(node.apply(late(&node, command.clone())), Err(Refusal::Conflict), "{command}");
         assert!(node.run(command.clone()).is_ok(), "{command}");
     }
-    // A command that holds nothing sealed under a term goes on.
+    // A command with nothing sealed under a barrier key term still applies.
     let description = KeyChange::Description("late".into());
     let command = Command::ChangeKey(state::ChangeKey { key: key(2), change: description });
     let decided_at = node.state.keyring().unwrap().retired_at;
@@ -486,7 +485,7 @@ fn what_was_sealed_before_terms_were_retired_is_a_conflict() {
     assert_eq!(node.state.keyring().unwrap().retired_at, at, "it is not forgotten");
 }
 
-/// A key with all that may belong to one, and one that is gone.
+/// Returns a node with one key that has every kind of dependent record, and one destroyed key.
 fn example() -> Node {
     let mut node = Node::new();
     let [own, gone] = [1, 2].map(|number| node.create_key(number));

@@ -1,4 +1,4 @@
-//! The key that opens a version: after another key for its secret, after a rotation, and never after a disable.
+//! Rewrapping: which key decrypts a version after a key change or key rotation, and that a disabled key is never used.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ fn wrapped_by(node: &Node, secret: &str, version: &str) -> KeyVersion {
     value(node, secret, version).wrapped_by()
 }
 
-/// The new wraps of versions that are under the default key.
+/// Builds new wraps for versions that are under the default key.
 fn rewrap(by: KeyVersion, versions: &[&str]) -> VersionWraps {
     let rewrapped = |version: &&str| VersionWrap {
         version: token(version),
@@ -44,7 +44,8 @@ fn change_key_of(node: &mut Node, rewrap: VersionWraps) -> Outcome {
     node.run(Command::UpdateSecret(update))
 }
 
-/// A secret whose version 1 has no label any more, 2 is AWSPREVIOUS, 3 AWSCURRENT, and 4 has a label of its own.
+/// Returns a node with a secret whose version 1 is unlabelled, 2 is AWSPREVIOUS, 3 is AWSCURRENT and 4 has a custom
+/// label.
 fn secret_of_four() -> Node {
     let mut node = Node::new();
     node.create("s", "1", Some("v1")).unwrap();
@@ -88,7 +89,7 @@ fn other_labelled_versions_than_those_that_were_wrapped_are_a_conflict() {
     for rewrap in wrong {
         assert_eq!(change_key_of(&mut node, rewrap), Err(Refusal::Conflict));
     }
-    // A version that is under something else by now.
+    // A version that is now under a different key version.
     let mut elsewhere = rewrap(own, &["2", "3", "4"]);
     elsewhere.versions[1].from = of(DEFAULT_KEY, 2);
     assert_eq!(change_key_of(&mut node, elsewhere), Err(Refusal::Conflict));
@@ -122,7 +123,7 @@ fn what_was_decided_before_the_secret_came_under_another_key_is_a_conflict() {
         assert_eq!(node.apply(late), Err(Refusal::Conflict), "{number}");
     }
     assert_eq!(*node.secret("s"), before);
-    // A command that has nothing to do with keys is taken.
+    // A command that does not involve keys still applies.
     node.apply(Proposal { id: types::ProposalId([103; 16]), ..described }).unwrap();
     let value = sealed_under("v5", own);
     node.run(Command::PutSecretValue(PutSecretValue { value, ..node.put_command("s", "5", "v5", "AWSCURRENT") }))
@@ -209,7 +210,7 @@ fn a_replica_shows_the_new_wraps() {
     assert_eq!(shown.versions[0].version.value.as_ref().unwrap().wrapped_by(), own);
 }
 
-/// Every command that has a key wrap something, decided on the state of now.
+/// Returns every command that wraps data with a key, decided on the current state.
 fn writes_under(node: &Node, by: KeyVersion) -> Vec<Proposal> {
     let create = state::CreateSecret { value: Some(sealed_under("v", by)), ..node.create_command("new", "1", None) };
     let put = PutSecretValue { value: sealed_under("w", by), ..node.put_command("s", "7", "w", "AWSCURRENT") };
@@ -268,8 +269,8 @@ fn data_keys_do_not_leave_a_key_after_its_disable() {
     assert_eq!(wrapped_by(&node, "s", "1"), to);
 }
 
-/// Changes of a key, and whether they void root's earlier writes under it. Root's earlier changes of the key itself are
-/// void after each of them.
+/// Lists key changes, and whether each invalidates root's earlier writes under the key. All of them invalidate root's
+/// earlier changes to the key itself.
 #[test]
 fn every_change_that_takes_something_makes_older_decisions_void() {
     let changes = [
@@ -317,7 +318,7 @@ fn changes_that_do_not_concern_a_writer_void_nothing_however_many_they_are() {
     }
     assert_eq!(node.key(id).ended_grants.len(), 10);
     node.apply(late).unwrap();
-    // The writer's own grant, one of the whole account, and tags that the policy looks at are another thing.
+    // The writer's own grant, an account-wide grant and tags that the policy depends on do invalidate the write.
     let root = types::Principal::Root(crate::support::node::account()).arn();
     for (number, grantee) in [(1, &*root), (2, "123456789012")] {
         let grantee = crate::support::kms::terms(None, grantee, None);
@@ -332,7 +333,7 @@ fn changes_that_do_not_concern_a_writer_void_nothing_however_many_they_are() {
     let late = writes_under(&node, of(id, 1)).swap_remove(1);
     node.change_key(id, KeyChange::Untag(vec!["k".into()])).unwrap();
     assert_eq!(node.apply(Proposal { id: types::ProposalId([3; 16]), ..late }), Err(Refusal::Conflict));
-    // A grant that has gone off the list counts for every principal.
+    // A revoked grant that has dropped off the list counts against every principal.
     let late = writes_under(&node, of(id, 1)).swap_remove(1);
     for number in 0..20 {
         let reader = format!("arn:aws:iam::123456789012:role/s{number}");
@@ -344,7 +345,7 @@ fn changes_that_do_not_concern_a_writer_void_nothing_however_many_they_are() {
     assert_eq!(node.apply(Proposal { id: types::ProposalId([4; 16]), ..late }), Err(Refusal::Conflict));
 }
 
-/// A step of the rewrap of key 1 under its newest material.
+/// Builds a step of the job that rewraps key 1 under its newest material.
 fn step(node: &Node, cursor: u64, next: Option<u64>, rewraps: Vec<Rewrap>) -> RewrapDataKeys {
     let to = of(key(1), node.key(key(1)).newest_material());
     RewrapDataKeys { to, cursor: SecretUid(cursor), next: next.map(SecretUid), secrets: 1, failed: 0, rewraps }
@@ -381,12 +382,12 @@ fn a_rotation_begins_a_rewrap_that_goes_on_where_it_stood() {
     assert_eq!(run(&mut node, first.clone()), Ok(Applied::Rewrapped { count: 1 }));
     assert_eq!(wrapped_by(&node, "a", "1"), of(id, 2));
     assert_eq!(node.secret("a").last_changed, a.last_changed, "nobody sees it");
-    // The one who led before proposes the same step.
+    // The previous leader proposes the same step.
     assert_eq!(run(&mut node, first), Err(Refusal::Conflict));
     let backwards = step(&node, b.uid.0, Some(b.uid.0), Vec::new());
     assert_eq!(run(&mut node, backwards), Err(Refusal::Conflict));
 
-    // By now b has another value under the new material, and the version that is to be wrapped is under another key.
+    // `b` has since gained another value, and the version to rewrap is under a different key.
     let other = of(DEFAULT_KEY, 1);
     let put = PutSecretValue { value: sealed_under("x", other), ..node.put_command("b", "2", "x", "AWSCURRENT") };
     node.run(Command::PutSecretValue(put)).unwrap();

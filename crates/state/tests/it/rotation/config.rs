@@ -1,4 +1,4 @@
-//! The configuration of rotations, and the first version of a rotation.
+//! Rotation configuration, and the placeholder version that starts a rotation.
 
 use state::{
     CancelRotateSecret, ChangeRotation, Command, DeleteMode, Outcome, RotateSecret, Rotation, RotationChange,
@@ -15,7 +15,7 @@ fn days(days: u32) -> Option<RotationRules> {
     Some(RotationRules { schedule: RotationSchedule::AfterDays(days), duration: None })
 }
 
-/// A node with a secret that has a first version.
+/// Returns a node with a secret that has one version.
 fn node() -> Node {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
@@ -38,7 +38,7 @@ fn rotate(node: &mut Node, version: &str, rules: Option<RotationRules>) -> Outco
     node.run(Command::RotateSecret(command))
 }
 
-/// Rotates as the secret says.
+/// Rotates using the stored configuration.
 fn rotate_again(node: &mut Node, version: &str) -> Outcome {
     let command = RotateSecret { function: None, ..command(node, version, None) };
     node.run(Command::RotateSecret(command))
@@ -104,7 +104,7 @@ fn a_rotation_ends_when_current_moves_to_what_it_has_made() {
     assert_eq!(ended.last_rotated, Some(ended.counted_from));
     assert_eq!(node.stages("a", "2"), "AWSCURRENT AWSPENDING");
 
-    // Functions may leave AWSPENDING there: the next rotation takes it.
+    // A function may leave AWSPENDING attached. The next rotation moves it.
     rotate_again(&mut node, "3").unwrap();
     assert_eq!(["1", "2", "3"].map(|version| node.stages("a", version)), ["AWSPREVIOUS", "AWSCURRENT", "AWSPENDING"]);
     assert_eq!((rotation(&node).rules, rotation(&node).last_rotated), (days(30), ended.last_rotated));
@@ -121,7 +121,7 @@ fn another_rotation_waits_for_the_one_under_way() {
         assert_eq!(refused(&outcome), (ErrorCode::InvalidRequest, INCOMPLETE));
         assert_eq!(*node.secret("a"), before);
     }
-    // The same request again is the rotation under way, and afterwards the one that has ended.
+    // A retry returns the same rotation, both while it is in progress and after it ends.
     assert_eq!(written(&rotate(&mut node, "2", days(30))).1, Some(token("2")));
     assert_eq!(*node.secret("a"), before);
     node.put("a", "2", "v2", "AWSPENDING").unwrap();
@@ -163,7 +163,7 @@ fn a_configuration_alone_makes_no_version() {
     node.pass(5_000);
     node.run(Command::RotateSecret(later.clone())).unwrap();
     assert_eq!(*node.secret("a"), before);
-    // Other rules count from when they came.
+    // New rules count from the time they are set.
     node.run(Command::RotateSecret(RotateSecret { rules: days(7), ..later })).unwrap();
     assert_eq!(rotation(&node).counted_from, node.secret("a").last_changed);
     assert!(rotation(&node).counted_from > before.last_changed);
@@ -193,7 +193,7 @@ fn a_write_by_hand_abandons_the_placeholder() {
     assert_eq!(rotation(&node).last_rotated, None);
     rotate_again(&mut node, "4").unwrap();
 
-    // A version with a value is abandoned too, as long as no rotation has set the value. A write under another label
+    // A version with a value is also abandoned, unless the rotation has set that value. A write with a different label
     // abandons nothing.
     let mut node = self::node();
     rotate(&mut node, "2", days(30)).unwrap();
@@ -240,17 +240,17 @@ fn cancelling_keeps_the_configuration_and_what_was_begun() {
     cancel(&mut node).unwrap();
     assert_eq!(*node.secret("a"), before);
     node.pass(5_000);
-    // The next rotation goes on with what was left, and makes no version.
+    // The next rotation resumes with the pending version instead of creating one.
     assert_eq!(written(&rotate_again(&mut node, "3")).1, Some(token("2")));
     assert_eq!((node.secret("a").versions.len(), node.stages("a", "2").as_str()), (2, "AWSPENDING"));
     let again = rotation(&node);
     assert!(again.enabled && again.rules == days(30) && again.counted_from == node.secret("a").last_changed);
     assert!(node.state.rotation_job(node.secret("a").uid).unwrap().is_under_way());
-    // The same request again is the same rotation, and another one has to wait.
+    // A retry returns the same rotation, and a different request is rejected.
     assert_eq!(written(&rotate_again(&mut node, "3")).1, Some(token("2")));
     assert_eq!(refused(&rotate_again(&mut node, "4")), (ErrorCode::InvalidRequest, INCOMPLETE));
 
-    // A configuration alone leaves it to the next window.
+    // A configuration-only request leaves the pending version to the next window.
     cancel(&mut node).unwrap();
     let later = RotateSecret { immediately: false, ..command(&node, "4", days(7)) };
     assert_eq!(written(&node.run(Command::RotateSecret(later))).1, None);

@@ -1,4 +1,4 @@
-//! Rotations under way: each goes on where it was left, and ends once.
+//! Rotation jobs: each resumes where it stopped and ends exactly once.
 
 use state::{
     ChangeRotation, Command, DeleteMode, Outcome, Proposal, Refusal, RotateSecret, RotationChange, RotationJob,
@@ -10,13 +10,13 @@ use crate::support::node::{HOUR_MS, Node, refused, token};
 
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:rotate";
 
-/// A node with a secret that has a value and rotates every 30 days.
+/// Returns a node with a secret that has a value and rotates every 30 days.
 fn node() -> Node {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.pass(1_000);
     rotate(&mut node, "c", false).unwrap();
-    // The function could not be reached for the test.
+    // The function was unreachable during the test.
     change(&mut node, "c", failed(RotationStep::TestSecret, None)).unwrap();
     node.pass(1_000);
     node
@@ -65,14 +65,14 @@ fn a_rotation_goes_through_its_steps_and_ends_with_the_new_value() {
     change(&mut node, "2", begins.clone()).unwrap();
     assert_eq!((job(&node).step, job(&node).task), (RotationStep::CreateSecret, RotationTask::Rotate));
     assert_eq!(node.stages("a", "2"), "AWSPENDING");
-    // Two leaders cannot both begin it, and a step is done once.
+    // Two leaders cannot both start the rotation, and each step completes only once.
     assert_eq!(change(&mut node, "3", begins), Err(Refusal::Conflict));
     node.put("a", "2", "v2", "AWSPENDING").unwrap();
     done(&mut node, "2", &[RotationStep::CreateSecret]);
     assert_eq!(change(&mut node, "2", RotationChange::Done(RotationStep::CreateSecret)), Err(Refusal::Conflict));
     assert!(job(&node).is_set);
     done(&mut node, "2", &[RotationStep::SetSecret, RotationStep::TestSecret]);
-    // A step that claims to be done and is not, is refused.
+    // A step that is reported as done but had no effect is rejected.
     assert_eq!(change(&mut node, "2", RotationChange::Done(RotationStep::FinishSecret)), Err(Refusal::Conflict));
     node.move_stage("a", "AWSCURRENT", "2", "1").unwrap();
     done(&mut node, "2", &[RotationStep::FinishSecret]);
@@ -114,7 +114,7 @@ fn another_hand_ends_a_rotation() {
     let mut node = under_way();
     node.put("a", "3", "mine", "AWSCURRENT").unwrap();
     assert_eq!((result(&node), node.stages("a", "2").as_str()), (Some(RotationResult::Superseded), ""));
-    // A write that was still on its way makes no version of it again.
+    // A write that was still in flight does not revive the version.
     let late = Command::PutSecretValue(node.put_command("a", "2", "late", "AWSPENDING"));
     let late = Proposal { principal: Principal::System, ..node.proposal(late) };
     assert_eq!(node.apply(late), Err(Refusal::Conflict));
@@ -152,7 +152,7 @@ fn a_test_leaves_nothing_behind() {
     assert_eq!(result(&node), Some(RotationResult::Succeeded));
     let after = node.secret("a");
     assert!((&after.labels, after.versions.len()) == (&before.labels, 1) && after.rotation == before.rotation);
-    // The same request again is no other test.
+    // A retry does not start another test.
     rotate(&mut node, "t", false).unwrap();
     assert_eq!(result(&node), Some(RotationResult::Succeeded));
 }
@@ -166,13 +166,13 @@ fn what_was_left_is_retried_or_taken_back() {
     change(&mut node, "2", RotationChange::Retry).unwrap();
     assert_eq!((job(&node).retry_at, job(&node).failures), (None, 0));
 
-    // A rotation that was cancelled goes on with the others.
+    // Retrying a cancelled rotation also re-enables rotation.
     let target = node.secret("a").arn.clone();
     node.run(Command::CancelRotateSecret(state::CancelRotateSecret { target })).unwrap();
     change(&mut node, "2", RotationChange::Retry).unwrap();
     assert!(job(&node).is_under_way() && node.secret("a").rotation.as_ref().unwrap().enabled);
 
-    // Nothing was set yet, so there is nothing to be undone outside.
+    // Nothing has been set yet, so there is nothing to undo on the target service.
     let mut unset = node.clone();
     change(&mut unset, "2", RotationChange::RollBack).unwrap();
     assert_eq!((result(&unset), unset.stages("a", "2").as_str()), (Some(RotationResult::RolledBack), ""));
@@ -218,7 +218,7 @@ fn rotators_are_found_by_their_arns_in_their_own_region() {
     };
     let before = node.state.rotations();
     node.run(create("one", "http://a")).unwrap();
-    // The change may be the one that a rotation has waited for.
+    // A rotation may have been waiting for this rotator.
     let after = node.state.rotations();
     assert_eq!(after.changed_since(&before).collect::<Vec<_>>(), [node.secret("a").uid]);
     assert_eq!(after.changed_since(&after).count(), 0);

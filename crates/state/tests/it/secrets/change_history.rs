@@ -1,4 +1,4 @@
-//! The history of changes: what a watch resumes by.
+//! The change history that watches resume from.
 
 use state::{Access, Applied, BeginHistory, Command, DeleteMode, Forget, History, TagResource, Touch};
 use types::{Tag, limits};
@@ -9,7 +9,7 @@ fn begin(node: &mut Node, id: u8) {
     assert_eq!(node.run(Command::BeginHistory(BeginHistory { id: [id; 16] })), Ok(Applied::HistoryBegun));
 }
 
-/// The indexes of the last change of the secret `a`, and of its values, labels or deletion.
+/// Returns `changed_at` and `value_changed_at` of secret `a`.
 fn changed(node: &Node) -> (u64, u64) {
     let secret = node.secret("a");
     (secret.changed_at, secret.value_changed_at)
@@ -50,7 +50,7 @@ fn each_change_has_its_index_and_those_of_values_apart() {
     node.run(Command::TagResource(TagResource { target, tags })).unwrap();
     assert_eq!(changed(&node), (node.index, put));
 
-    // A read is no change.
+    // A read is not a change.
     let before = node.clone();
     let access = Access { secret: node.secret("a").uid, part: 0 };
     node.run(Command::Touch(Touch { day: node.now.start_of_day(), entries: vec![access] })).unwrap();
@@ -88,7 +88,7 @@ fn secrets_that_are_gone_are_remembered_for_a_while() {
     assert_eq!(gone(&node, 0), ["b"]);
     assert_eq!(node.state.history().unwrap().forgotten_through, first);
 
-    // A command of the cluster ends the memory if no other secret goes.
+    // If no other secret is deleted, a system command expires the tombstones.
     let mut node = idle;
     assert!(node.state.has_to_forget(0, node.now));
     node.run(Command::Forget(Forget { results_through: 0 })).unwrap();

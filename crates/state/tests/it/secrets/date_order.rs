@@ -1,4 +1,4 @@
-//! Orders by date: made anew or by what has changed, they are the same.
+//! Date ordering: an incremental update gives the same order as a full rebuild.
 
 use state::{Access, Command, DateOrder, DateOrdering, DeleteMode, SecretDate, State, Touch};
 

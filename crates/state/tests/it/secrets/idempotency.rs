@@ -1,4 +1,4 @@
-//! ClientRequestToken: the same request twice is one, and a token names one value.
+//! ClientRequestToken: retries are idempotent, and a token identifies one value.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ fn a_put_raced_with_the_same_value_is_one_version() {
     let after = node.secret("a").clone();
     node.pass(1000);
     assert_eq!(written(&node.apply(second)), winner);
-    // Not even the date of the last change differs.
+    // Even the last-changed date is unchanged.
     assert_eq!(*node.secret("a"), after);
 }
 
@@ -77,7 +77,7 @@ fn a_create_repeated_with_the_same_content_answers_with_what_exists() {
     let mut node = Node::new();
     let first = written(&node.create("a", "1", Some("v1")));
     let after = node.secret("a").clone();
-    // Another ARN suffix, another ciphertext, another description.
+    // The ARN suffix, ciphertext and description all differ.
     let mut again = node.create_command("a", "1", Some("v1"));
     again.description = Some("ignored".into());
     assert_eq!(written(&node.run(Command::CreateSecret(again))), first);
@@ -85,7 +85,7 @@ fn a_create_repeated_with_the_same_content_answers_with_what_exists() {
     node.put("a", "2", "v2", "AWSCURRENT").unwrap();
     let (arn, version, stages) = written(&node.create("a", "1", Some("v1")));
     assert_eq!((arn, version, stages.as_str()), (first.0.clone(), first.1, "AWSPREVIOUS"));
-    // Any version's token will do, also one that a put made.
+    // Any version's token works, including one from a put.
     let (arn, version, stages) = written(&node.create("a", "2", Some("v2")));
     assert_eq!((arn, version, stages.as_str()), (first.0, Some(token("2")), "AWSCURRENT"));
 }
@@ -107,11 +107,11 @@ fn a_create_without_a_value_can_be_repeated() {
     assert_eq!(written(&node.create("a", "1", None)), first);
     let exists = (ErrorCode::ResourceExists, "The operation failed because the secret a already exists.");
     assert_eq!(refused(&node.create("a", "2", None)), exists);
-    // No version has the token, so what is in the way is the name.
+    // No version has this token, so the error is about the name.
     assert_eq!(refused(&node.create("a", "1", Some("v"))), exists);
 }
 
-/// The state with version 2 of "a" turned into what a rotation begins with: AWSPENDING, and no value.
+/// Returns the state with version 2 of "a" turned into a rotation placeholder: AWSPENDING with no value.
 fn with_placeholder(state: &State) -> State {
     let edit = |_, record: &mut Record| match record {
         Record::Version(version) if version.id == token("2") => Arc::make_mut(version).value = None,
@@ -141,7 +141,7 @@ fn a_placeholder_is_filled_by_its_own_token() {
     let mut records = records_of(&state);
     write(&mut records, node.state.changes_since(&state).collect());
     assert_eq!(records, records_of(&node.state));
-    // From here on it is a version like any other.
+    // It now behaves like any other version.
     let outcome = node.put("a", "2", "newer", "AWSPENDING");
     assert_in_use(&node, &outcome, "2");
 }

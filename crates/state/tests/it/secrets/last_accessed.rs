@@ -22,14 +22,14 @@ impl Node {
         assert_eq!(outcome, Ok(Applied::Touched));
     }
 
-    /// The dates of the secret and of one of its versions.
+    /// Returns the last-accessed dates of the secret and of one of its versions.
     fn dates(&self, secret: &str, version: &str) -> (Option<Timestamp>, Option<Timestamp>) {
         let secret = self.secret(secret);
         (secret.last_accessed, secret.version(&token(version)).unwrap().last_accessed)
     }
 }
 
-/// `a` with two versions and `b` with one, never read.
+/// Returns a node where `a` has two versions and `b` has one, all unread.
 fn example() -> Node {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();

@@ -7,7 +7,7 @@ use crate::support::node::{HOUR_MS, Node};
 const DAY_MS: u64 = 24 * HOUR_MS;
 
 impl Node {
-    /// The node with `a` and `b` scheduled for the end of that many days, and `c` live.
+    /// Returns a node where `a` and `b` are scheduled for deletion in `days` days and `c` is live.
     fn scheduled(days: u32) -> Self {
         let mut node = Self::new();
         for secret in ["a", "b", "c"] {
@@ -27,7 +27,7 @@ impl Node {
         Timestamp::from_millis(self.now.as_millis() + days * DAY_MS)
     }
 
-    /// Purges what is named at a leader's time and a quorum's; how many secrets are left.
+    /// Purges `secrets` with the given leader and quorum times. Returns the number of secrets left.
     #[track_caller]
     fn purge(&mut self, secrets: &[SecretUid], stamped: Timestamp, not_after: Timestamp) -> usize {
         let command = Command::Purge(Purge { secrets: secrets.to_vec(), not_after });

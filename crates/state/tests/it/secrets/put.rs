@@ -23,7 +23,7 @@ fn a_pending_put_leaves_the_current_version_alone() {
     let (.., stages) = written(&node.put("a", "2", "v2", "AWSPENDING"));
     assert_eq!(stages, "AWSPENDING");
     assert_eq!(node.stages("a", "1"), "AWSCURRENT");
-    // The next current one gives it up.
+    // The next AWSCURRENT put removes AWSPENDING.
     node.put("a", "3", "v3", "AWSCURRENT").unwrap();
     assert_eq!((node.stages("a", "1").as_str(), node.stages("a", "2").as_str()), ("AWSPREVIOUS", ""));
 }
@@ -67,12 +67,12 @@ fn twenty_labels_are_the_most_that_a_secret_can_have() {
     let before = node.secret("a").clone();
     assert_eq!(refused(&node.put("a", "3", "v3", "one-more")).0, ErrorCode::LimitExceeded);
     assert_eq!(*node.secret("a"), before);
-    // AWS's own labels take no place.
+    // AWS's built-in labels do not count towards the quota.
     node.put("a", "3", "v3", "AWSCURRENT AWSPENDING l1 l2").unwrap();
     assert_eq!(node.secret("a").labels.len(), limits::STAGING_LABELS_PER_SECRET + 3);
 }
 
-/// A secret with as many versions as it can have.
+/// Creates a secret that is at the version quota.
 fn full(node: &mut Node) {
     node.create("a", "1", Some("v")).unwrap();
     for version in 2..=limits::VERSIONS_PER_SECRET {
@@ -88,7 +88,7 @@ fn young_versions_past_the_quota_are_refused() {
     let before = node.secret("a").clone();
     assert_eq!(refused(&node.put("a", "more", "v", "AWSCURRENT")).0, ErrorCode::LimitExceeded);
     assert_eq!(*node.secret("a"), before);
-    // A token that is known needs no room.
+    // A retry with a known token needs no new version.
     written(&node.put("a", "5", "v", "AWSCURRENT"));
 }
 

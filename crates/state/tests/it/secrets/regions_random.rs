@@ -27,13 +27,13 @@ const KEYS: u8 = 4;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A new secret, or another value of it. A new one comes with a replica, if that is said.
+    /// Creates a secret, optionally with a replica, or adds a value to it.
     Write {
         secret: &'static str,
         key: u8,
         replica: Option<(&'static str, u8)>,
     },
-    /// Another key for a secret, with new wraps of what can be opened.
+    /// Changes a secret's key and rewraps the versions that can be decrypted.
     ChangeKey {
         secret: &'static str,
         key: u8,
@@ -51,7 +51,7 @@ enum Step {
         secret: &'static str,
         region: &'static str,
     },
-    /// The leader's command for a replica that lacks wraps.
+    /// Runs the leader's command that adds a replica's missing wraps.
     WrapMissing {
         secret: &'static str,
         region: &'static str,
@@ -59,9 +59,9 @@ enum Step {
     Enable(u8),
     Disable(u8),
     Rotate(u8),
-    /// One step over all secrets.
+    /// Runs one rewrap step over all secrets.
     Rewrap(u8),
-    /// The next decision is made that many entries behind.
+    /// Makes the next decision this many log entries behind.
     Lag(u64),
     Checkpoint,
 }
@@ -87,7 +87,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A key and the number of its material.
+/// A key number and a key material number.
 type By = (u8, u32);
 
 #[derive(Clone, Debug)]
@@ -98,10 +98,10 @@ struct ModelVersion {
 
 #[derive(Clone, Debug, Default)]
 struct ModelSecret {
-    /// The last is AWSCURRENT, the one before AWSPREVIOUS.
+    /// The last is AWSCURRENT, and the one before it is AWSPREVIOUS.
     versions: Vec<ModelVersion>,
     replicas: BTreeMap<&'static str, u8>,
-    /// Replicas that were not made, as their names are taken.
+    /// Replicas that were not created because the name was in use.
     not_made: BTreeSet<&'static str>,
     key_changed_at: u64,
 }
@@ -125,7 +125,7 @@ struct World {
     node: Node,
     keys: BTreeMap<u8, ModelKey>,
     secrets: BTreeMap<&'static str, ModelSecret>,
-    /// The promoted replicas, by name and region, with the keys that open their versions.
+    /// Promoted replicas by name and region, with the key that decrypts each version.
     promoted: BTreeMap<(&'static str, &'static str), Vec<By>>,
     lag: u64,
     checkpoint: state::State,
@@ -177,7 +177,7 @@ impl World {
         self.keys[&number].enabled
     }
 
-    /// A key as a region of a replica names it.
+    /// Returns the key identifier as a replica region specifies it.
     fn named(&self, number: u8) -> Option<KmsKeyId> {
         Some(format!("arn:aws:kms:us-east-1:000000000042:key/{}", key(number)).as_str().into())
     }
@@ -186,7 +186,7 @@ impl World {
         (number, self.keys[&number].materials)
     }
 
-    /// The expected result of a command that has these keys wrap and unwrap.
+    /// Returns the expected result of a command that wraps and unwraps with these keys.
     fn using(&self, keys: impl IntoIterator<Item = u8>) -> Expected {
         let keys: Vec<u8> = keys.into_iter().collect();
         if keys.iter().any(|key| self.is_narrowed(*key)) {
@@ -254,7 +254,7 @@ impl World {
         }
     }
 
-    /// A value under a key, with wraps for the replicas whose keys can be used.
+    /// Builds a value under a key, with wraps for the replicas whose keys are usable.
     fn value(&self, number: u8, replicas: &BTreeMap<&'static str, u8>) -> (SealedValue, ModelVersion) {
         let own = self.newest(number);
         let usable = replicas.iter().filter(|(_, key)| self.is_enabled(**key));
@@ -316,7 +316,7 @@ impl World {
         let rewrap = Some(VersionWraps { by: version_of(to), versions: labelled.iter().map(wrap).collect() });
         let expected = match self.using(opened.iter().map(key_of).chain([number])) {
             _ if model.key_changed_at > self.decided_at() => Expected::Conflict,
-            // The versions stay under keys that are what they were.
+            // Versions may stay under their old keys only if those keys are unchanged.
             _ if left.iter().map(key_of).any(|key| self.is_void(key)) => Expected::Conflict,
             expected => expected,
         };
@@ -337,7 +337,7 @@ impl World {
     fn replicate(&mut self, secret: &'static str, to: &'static str, number: u8) {
         let Some(model) = self.secrets.get(secret).cloned() else { return };
         if !self.is_enabled(number) {
-            // The proposer says so.
+            // The proposer would reject this request.
             return;
         }
         let by = self.newest(number);
@@ -352,18 +352,18 @@ impl World {
         let wraps = changes.then(|| VersionWraps { by: version_of(by), versions });
         let opened = || model.versions.iter().map(|version| version.own.0);
         if changes && !is_new && !opened().all(|key| self.is_enabled(key)) {
-            // Nor does the proposer give up wraps that there can be no others for.
+            // The proposer also never discards wraps that it cannot replace.
             return;
         }
         let is_void = |key| match self.is_enabled(key) {
             true => self.is_narrowed(key),
-            // The key could not be used, and still must not be usable.
+            // The key was unusable and must still be.
             false => self.is_void(key),
         };
         let expected = match model.replicas.get(to) {
             _ if model.key_changed_at > self.decided_at() => Expected::Conflict,
             _ if changes && (opened().any(is_void) || self.is_narrowed(number)) => Expected::Conflict,
-            // Or its values could be read again.
+            // Otherwise the replica's values would become readable again.
             Some(old) if *old != number && !self.is_enabled(*old) => Expected::Conflict,
             _ => Expected::Done,
         };
@@ -414,7 +414,7 @@ impl World {
         }
         let target = self.node.state.secret_named(&namespace_of(at), &name(secret)).unwrap().arn.clone();
         let outcome = self.run(Command::StopReplicationToReplica(StopReplicationToReplica { target }));
-        // The last two have labels, and must not depend on a key of the primary.
+        // The last two versions are labelled and must not depend on the primary's key.
         let mut labelled = self.secrets[secret].versions.iter().rev().take(2);
         if labelled.any(|version| !version.abroad.contains_key(at)) {
             return check(&outcome, &Expected::Conflict);
@@ -501,7 +501,8 @@ impl World {
         self.checkpoint = self.node.state.clone();
     }
 
-    /// The keys that open the versions of a secret by the state, and whether each wrap is borrowed.
+    /// Returns the key that decrypts each version according to the state, and whether the wrap is borrowed from the
+    /// primary.
     fn seen(&self, at: &str, secret: &str) -> Vec<(KeyVersion, bool)> {
         let state = &self.node.state;
         let secret = state.secret_named(&namespace_of(at), &name(secret)).unwrap();
@@ -537,7 +538,7 @@ impl World {
             let seen: Vec<_> = self.seen(at, secret).into_iter().map(|(by, _)| by).collect();
             assert_eq!(seen, wraps.iter().map(|by| version_of(*by)).collect::<Vec<_>>(), "{secret} in {at}");
         }
-        // No wrap is kept for a region without a replica.
+        // No wrap is retained for a region without a replica.
         for secret in state.secrets_from(SecretUid(0)) {
             let values = secret.versions.iter().filter_map(|entry| entry.version.value.as_ref());
             let kept: BTreeSet<_> =

@@ -1,4 +1,4 @@
-//! Replicas: their content, their refusals, and their end.
+//! Replicas: contents, rejected operations, removal and promotion.
 
 use state::{
     AddReplicas, Applied, Command, DeleteMode, DeleteSecret, Outcome, Proposal, PutResourcePolicy, Refusal,
@@ -47,7 +47,7 @@ fn promote(node: &mut Node, region: &str, name: &str) -> Outcome {
     node.run(Command::StopReplicationToReplica(StopReplicationToReplica { target }))
 }
 
-/// Gives a replica its missing wraps, except that of its oldest version.
+/// Adds a replica's missing wraps, except for its oldest version.
 fn wrap_newer(node: &mut Node, region: &str, name: &str) {
     let replica = secret(node, region, name);
     let newer = replica.versions.iter().skip(1).map(|entry| &entry.version);
@@ -65,7 +65,7 @@ fn statuses(outcome: &Outcome) -> Vec<(&str, ReplicaStatus)> {
     regions.iter().map(|RegionStatus { region, status, .. }| (region.as_str(), *status)).collect()
 }
 
-/// A secret `a` with one version and a replica in the west.
+/// Returns a node with secret `a`, which has one version and a replica in `WEST`.
 fn replicated() -> Node {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
@@ -137,7 +137,7 @@ fn a_taken_name_fails_until_it_is_forced() {
     let changed = node.secret("a").last_changed;
     assert_eq!(statuses(&replicate(&mut node, "a", &[WEST], false)), [(WEST, ReplicaStatus::NameTaken)]);
     assert!(node.secret("a").last_changed > changed && !node.state.is_replica(secret(&node, WEST, "a")));
-    // Trying again changes nothing.
+    // Retrying changes nothing.
     let changed = node.secret("a").last_changed;
     replicate(&mut node, "a", &[WEST], false).unwrap();
     assert_eq!(node.secret("a").last_changed, changed);
@@ -148,13 +148,13 @@ fn a_taken_name_fails_until_it_is_forced() {
     assert_eq!(node.secret("a").last_changed, changed);
 }
 
-/// A caller that replicates over another secret may delete that one. So the request is decided again if another secret
-/// has its place, or if its policy or its tags have changed.
+/// Overwriting a secret requires permission to delete it. The command therefore conflicts if a different secret now has
+/// the name, or if the secret's policy or tags have changed.
 #[test]
 fn force_is_for_the_secrets_that_were_seen() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
-    // Each has a proposal id of its own, as others come between.
+    // Each needs its own proposal ID, because other proposals are applied in between.
     let over = |node: &Node, id: u8, force: &[&SecretArn]| {
         let add = add(&[WEST], Some(force.iter().map(|arn| (*arn).clone()).collect()));
         let target = node.secret("a").arn.clone();
@@ -228,7 +228,7 @@ fn a_promoted_replica_stands_alone_with_all_that_is_wrapped_for_it() {
         assert_eq!(node.state.sealed_under(promoted, &entry.version), &arn);
         assert_eq!(promoted.namespace_of_token(&entry.version.id), node.secret("a").namespace);
     }
-    // The promoted secret lives on: its values are its own.
+    // The promoted secret survives with its own copy of the values.
     let (own, uid) = (promoted.arn.clone(), promoted.uid);
     assert_eq!(refused(&promote(&mut node, WEST, "a")).0, ErrorCode::InvalidParameter);
     let put = state::PutSecretValue {
@@ -244,7 +244,7 @@ fn a_promoted_replica_stands_alone_with_all_that_is_wrapped_for_it() {
     assert_eq!((node.state.sealed_under(promoted, &newest.version), promoted.uid), (&own, uid));
     assert_eq!(node.secret("a").versions.len(), 4);
     assert!(rebuilt(records_of(&node.state)).unwrap() == node.state);
-    // The primary is none of it.
+    // A primary cannot be promoted.
     replicate(&mut node, "a", &[EUROPE], false).unwrap();
     let outcome = promote(&mut node, "us-east-1", "a");
     assert_eq!(refused(&outcome).0, ErrorCode::InvalidParameter);
@@ -290,7 +290,7 @@ fn a_secret_is_created_with_its_replicas_and_a_retry_shows_them() {
         let outcome = node.run(Command::CreateSecret(command.clone()));
         assert_eq!(statuses(&outcome), [(WEST, ReplicaStatus::InSync), (EUROPE, ReplicaStatus::InSync)]);
     }
-    // The name is taken in the region of a replica, also for the request that made it.
+    // In a replica's region the name is in use, even for the request that created the replica.
     let mut again = command;
     again.namespace = namespace_of(WEST);
     let outcome = node.run(Command::CreateSecret(again));
@@ -305,7 +305,7 @@ fn a_region_remembers_a_replica_that_was_removed_and_not_one_that_stands_alone_n
     node.create("b", "1", None).unwrap();
     for name in ["a", "b"] {
         replicate(&mut node, name, &[WEST], false).unwrap();
-        // A watcher in the west has to hear of the values, which are new there.
+        // The values are new in `WEST`, so watchers there must be notified.
         assert_eq!(secret(&node, WEST, name).value_changed_at, node.index);
     }
     let arn = secret(&node, WEST, "a").arn.clone();

@@ -1,4 +1,4 @@
-//! Policies of secrets: their text, and the decisions that rest on it.
+//! Resource policies of secrets: storage, and the decisions that depend on them.
 
 use state::{
     Change, Command, DeleteMode, DeleteResourcePolicy, Document, Outcome, Proposal, PutResourcePolicy, Record,
@@ -35,7 +35,7 @@ fn last_changed(node: &Node) -> Timestamp {
     node.secret("a").last_changed
 }
 
-/// A node with the secrets `a` and `b`.
+/// Returns a node with secrets `a` and `b`.
 fn two_secrets() -> Node {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
@@ -43,7 +43,7 @@ fn two_secrets() -> Node {
     node
 }
 
-/// The state's record of `a`'s policy.
+/// Returns the policy record of secret `a`.
 fn record(node: &Node) -> Option<ResourcePolicy> {
     let uid = node.secret("a").uid;
     node.state.records().find_map(|(_, record)| match record {
@@ -104,7 +104,7 @@ fn a_policy_outlives_its_window_and_not_its_secret() {
     assert_eq!(policy(&node), None);
 }
 
-/// Each way to change a policy, and what is decided again because of it.
+/// Covers each way to change a policy, and the commands that conflict as a result.
 #[test]
 fn whatever_was_decided_before_a_change_of_its_secrets_policy_is_decided_again() {
     type ChangePolicy = fn(&mut Node) -> Outcome;
@@ -133,10 +133,10 @@ fn whatever_was_decided_before_a_change_of_its_secrets_policy_is_decided_again()
             assert_eq!(node.apply(early), Err(Refusal::Conflict), "{kind}");
             assert_eq!(node.state.secret_by_arn(&target), before.secret_by_arn(&target), "{kind}");
         }
-        // A command on another secret, or on none, is not concerned.
+        // Commands on another secret, or on no secret, are unaffected.
         let elsewhere = decided_then(&node, Command::PutSecretValue(node.put_command("b", "x", "v", "AWSCURRENT")));
         assert!(written(&node.apply(elsewhere)).1.is_some());
-        // Decided on the policy as it is now, the same command holds.
+        // The same command succeeds when decided on the current policy.
         let now = Command::UpdateSecret(node.update_command("a", "new", None));
         written(&node.run(now));
     }

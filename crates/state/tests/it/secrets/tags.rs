@@ -3,7 +3,7 @@ use types::{ErrorCode, SecretArn, Tag, limits};
 
 use crate::support::node::{Node, refused};
 
-/// Tags in the notation `key=value`.
+/// Parses tags written as `key=value`.
 fn tags(text: &str) -> Vec<Tag> {
     let tag = |(key, value): (&str, &str)| Tag { key: key.into(), value: value.into() };
     text.split_whitespace().map(|word| tag(word.split_once('=').unwrap())).collect()
@@ -28,7 +28,7 @@ fn untag(node: &mut Node, keys: &str) -> Outcome {
     node.run(untag_command(&target, keys))
 }
 
-/// The tags as text; `None` if the secret was never tagged.
+/// Returns the tags as a string, or `None` if the secret was never tagged.
 fn shown(node: &Node) -> Option<String> {
     let tags = node.secret("a").tags.as_ref()?;
     Some(tags.iter().map(|tag| format!("{}={}", tag.key, tag.value)).collect::<Vec<_>>().join(" "))

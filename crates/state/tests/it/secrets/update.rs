@@ -57,7 +57,7 @@ fn a_value_becomes_the_current_version_together_with_the_metadata() {
     assert_eq!((version, stages.as_str()), (Some(token("3")), "AWSCURRENT"));
     assert_eq!((node.stages("a", "1").as_str(), node.stages("a", "2").as_str()), ("AWSPREVIOUS", "mine"));
     assert_eq!(described(&node), (Some("d"), None));
-    // The same value under a new token is a new version.
+    // The same value with a new token creates a new version.
     node.update("a", "4", Some("v3")).unwrap();
     assert_eq!((node.stages("a", "4").as_str(), node.secret("a").versions.len()), ("AWSCURRENT", 4));
 }
@@ -88,7 +88,7 @@ fn a_token_used_again_changes_nothing_or_is_refused() {
     assert_eq!(code, ErrorCode::ResourceExists);
     assert!(message.starts_with("You can't use ClientRequestToken "), "{message}");
     assert_eq!(*node.secret("a"), before);
-    // Without a value the token names nothing.
+    // Without a value, the token is ignored.
     node.update("a", "2", None).unwrap();
 }
 

@@ -1,11 +1,11 @@
-//! UpdateSecretVersionStage, row by row.
+//! UpdateSecretVersionStage, case by case.
 
 use state::{DeleteMode, Outcome};
 use types::{ErrorCode, limits};
 
 use crate::support::node::{Node, refused, token, written};
 
-/// Versions 1 (AWSPREVIOUS), 2 (AWSCURRENT) and 3 (blue).
+/// Returns a node with versions 1 (AWSPREVIOUS), 2 (AWSCURRENT) and 3 (blue).
 fn three() -> Node {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
@@ -77,7 +77,7 @@ fn the_move_of_current_demotes_its_holder_and_leaves_pending_alone() {
     node.move_stage("a", "AWSPENDING", "2", "").unwrap();
     node.move_stage("a", "AWSCURRENT", "3", "2").unwrap();
     assert_eq!(stages(&node), ["", "AWSPENDING AWSPREVIOUS", "AWSCURRENT blue"]);
-    // And back, as after a rotation that turned out bad.
+    // Move it back, as after a bad rotation.
     node.move_stage("a", "AWSCURRENT", "2", "3").unwrap();
     assert_eq!(stages(&node), ["", "AWSCURRENT AWSPENDING", "AWSPREVIOUS blue"]);
     assert_eq!(node.secret("a").versions.len(), 3);
@@ -134,7 +134,7 @@ fn the_label_quota_holds_and_labels_can_still_move_at_it() {
     let mut node = three();
     let more: Vec<String> = (1..limits::STAGING_LABELS_PER_SECRET).map(|n| format!("l{n}")).collect();
     node.put("a", "4", "v4", &more.join(" ")).unwrap();
-    // AWSCURRENT and AWSPREVIOUS take no place.
+    // AWSCURRENT and AWSPREVIOUS do not count towards the quota.
     assert_eq!(node.secret("a").labels.len(), limits::STAGING_LABELS_PER_SECRET + 2);
     assert_eq!(refused(&node.move_stage("a", "one-more", "1", "")).0, ErrorCode::LimitExceeded);
     node.move_stage("a", "AWSCURRENT", "4", "2").unwrap();

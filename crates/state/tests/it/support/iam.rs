@@ -1,4 +1,4 @@
-//! Short words for identities.
+//! Shorthands for IAM identities and commands.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use types::{
 
 use crate::support::node::{Node, account};
 
-/// Drawn from a number: the same number is the same id.
+/// Derives an ID deterministically from `number`.
 pub(crate) fn id(kind: IdentityKind, number: u64) -> UniqueId {
     let mut drawn = [0; 17];
     for (place, slot) in drawn.iter_mut().enumerate().take(12) {
@@ -54,7 +54,7 @@ pub(crate) fn tag(key: &str, value: &str) -> Tag {
     Tag { key: key.into(), value: value.into() }
 }
 
-/// A policy that allows one action.
+/// Returns a policy that allows one action.
 pub(crate) fn document(action: &str) -> Arc<str> {
     format!(r#"{{"Statement":{{"Effect":"Allow","Action":"{action}","Resource":"*"}}}}"#).into()
 }
@@ -100,7 +100,7 @@ pub(crate) fn command(change: IdentityChange) -> Command {
     Command::ChangeIdentity(ChangeIdentity { account: account(), change })
 }
 
-/// The refusal of a change.
+/// Returns the reason why a change was rejected.
 #[track_caller]
 pub(crate) fn refusal(outcome: &Outcome) -> IdentityRefusal {
     match outcome {
@@ -180,7 +180,7 @@ impl Node {
         }))
     }
 
-    /// The proposal of a command by another principal, decided at an index.
+    /// Builds a proposal from `principal`, decided at log index `decided_at`.
     pub(crate) fn proposal_of(&self, principal: Principal, decided_at: u64, command: Command) -> Proposal {
         Proposal { principal, decided_at, ..self.proposal(command) }
     }

@@ -1,4 +1,4 @@
-//! Short words for commands on keys.
+//! Shorthands for KMS key commands.
 
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ pub(crate) fn grant(number: u32, terms: &Arc<GrantTerms>) -> KeyChange {
     KeyChange::Grant(NewGrant { id: grant_id(number), terms: terms.clone(), keeps_principals: true })
 }
 
-/// A value under a material of a key.
+/// Returns a value encrypted under the given key version.
 pub(crate) fn sealed_under(text: &str, by: KeyVersion) -> SealedValue {
     let wrapped_key = bytes(&format!("{text} by {} of {}", by.material, by.key));
     SealedValue { key: by.key, material: by.material, wrapped_key, ..sealed(text, ValueKind::String, 0) }
@@ -106,7 +106,6 @@ impl Node {
         self.run(Command::DeleteAlias(DeleteAlias { namespace: namespace(), name: alias(name) }))
     }
 
-    /// The names of a key's aliases.
     pub(crate) fn names_of(&self, key: KeyId) -> Vec<String> {
         self.state.aliases_of(&key, None).map(|alias| alias.name.to_string()).collect()
     }

@@ -1,4 +1,4 @@
-//! A state with a clock and short words for commands.
+//! Test fixture: a state with a clock, and shorthands for commands.
 
 use std::sync::Arc;
 
@@ -55,7 +55,8 @@ pub(crate) fn bootstrap_command() -> Bootstrap {
     }
 }
 
-/// A value as two proposers would seal it: the fingerprint is that of the text, the ciphertext is of this seal.
+/// Builds a sealed value. As with two real proposers, the fingerprint depends only on `text`, while the ciphertext
+/// differs for each `seal`.
 pub(crate) fn sealed(text: &str, kind: ValueKind, seal: u64) -> SealedValue {
     let mut fingerprint = [0; 32];
     fingerprint[0] = kind as u8;
@@ -73,19 +74,19 @@ pub(crate) fn sealed(text: &str, kind: ValueKind, seal: u64) -> SealedValue {
     }
 }
 
-/// A node that applies one command after the other.
+/// A node that applies commands in sequence.
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) state: State,
     pub(crate) index: u64,
     pub(crate) now: Timestamp,
-    /// The last state that was written into the records.
+    /// The state as of the last checkpoint.
     pub(crate) checkpoint: State,
     pub(crate) records: Records,
 }
 
 impl Node {
-    /// A node whose cluster has been bootstrapped.
+    /// Returns a bootstrapped node.
     pub(crate) fn new() -> Self {
         let mut node = Self::empty();
         let bootstrap = node.proposal(Command::Bootstrap(bootstrap_command()));
@@ -93,7 +94,7 @@ impl Node {
         node
     }
 
-    /// The same at the newest level.
+    /// Returns a bootstrapped node at the newest level.
     pub(crate) fn at_newest_level() -> Self {
         let mut node = Self::new();
         for from in (Level::FIRST.0..Level::NEWEST.0).map(Level) {
@@ -107,25 +108,25 @@ impl Node {
         Self { index: 0, now: START, checkpoint: state.clone(), records: records_of(&state), state }
     }
 
-    /// A proposal decided on the present state, with an id of its own.
+    /// Builds a proposal with a fresh ID, decided on the current state.
     pub(crate) fn proposal(&self, command: Command) -> Proposal {
         let mut id = [0; 16];
         id[..8].copy_from_slice(&(self.index + 1).to_be_bytes());
         Proposal { id: ProposalId(id), principal: Principal::Root(account()), decided_at: self.index, command }
     }
 
-    /// The proposal as the leader appends it now.
+    /// Stamps the proposal with the current time, as the leader does.
     pub(crate) fn appended(&self, proposal: Proposal) -> Envelope {
         Envelope { proposal, stamped: self.now }
     }
 
-    /// Applies a proposal at the next index; every invariant holds afterwards, and the changes lead to the same state.
+    /// Applies a proposal at the next index, then checks the invariants and that the checkpoint reproduces the state.
     #[track_caller]
     pub(crate) fn apply(&mut self, proposal: Proposal) -> Outcome {
         self.apply_at(self.now, proposal)
     }
 
-    /// The same with another time of the leader.
+    /// Applies a proposal with the given leader timestamp.
     #[track_caller]
     pub(crate) fn apply_at(&mut self, stamped: Timestamp, proposal: Proposal) -> Outcome {
         let outcome = self.apply_unwritten(stamped, proposal);
@@ -133,7 +134,8 @@ impl Node {
         outcome
     }
 
-    /// The same without a checkpoint, which costs several times the rest: random histories take their own.
+    /// Applies a proposal without a checkpoint, which costs several times as much as the rest. Randomized tests take
+    /// their own checkpoints.
     #[track_caller]
     pub(crate) fn apply_unwritten(&mut self, stamped: Timestamp, proposal: Proposal) -> Outcome {
         let before = self.state.time();
@@ -144,7 +146,7 @@ impl Node {
         outcome
     }
 
-    /// Writes what has changed, as a node does to its disk, and starts from it.
+    /// Writes an incremental checkpoint, as a real node does, and reloads the state from it.
     #[track_caller]
     fn write_checkpoint(&mut self) {
         write(&mut self.records, self.state.changes_since(&self.checkpoint).collect());
@@ -162,7 +164,7 @@ impl Node {
         self.now = Timestamp::from_millis(self.now.as_millis() + ms);
     }
 
-    /// The seal that the next command would carry.
+    /// Returns the `seal` value for the next command.
     fn seal(&self) -> u64 {
         self.index + 1
     }
@@ -225,7 +227,7 @@ impl Node {
         self.run(Command::UpdateSecret(self.update_command(secret, version, value)))
     }
 
-    /// Moves a label; an empty version is none.
+    /// Moves a label. An empty string means no version.
     #[track_caller]
     pub(crate) fn move_stage(&mut self, secret: &str, label: &str, to: &str, from: &str) -> Outcome {
         let version = |text: &str| (!text.is_empty()).then(|| token(text));
@@ -247,7 +249,7 @@ impl Node {
         self.state.secret_named(&namespace(), &name(secret)).expect("the secret exists")
     }
 
-    /// The labels of a version, as text.
+    /// Returns a version's labels as a string.
     #[track_caller]
     pub(crate) fn stages(&self, secret: &str, version: &str) -> String {
         joined(&self.secret(secret).stages_of(&token(version)))
@@ -258,7 +260,7 @@ fn joined(stages: &[StagingLabel]) -> String {
     stages.iter().map(StagingLabel::as_str).collect::<Vec<_>>().join(" ")
 }
 
-/// The version and the labels of a write.
+/// Returns the ARN, version and labels from a write's outcome.
 #[track_caller]
 pub(crate) fn written(outcome: &Outcome) -> (SecretArn, Option<VersionId>, String) {
     match outcome {
@@ -267,7 +269,7 @@ pub(crate) fn written(outcome: &Outcome) -> (SecretArn, Option<VersionId>, Strin
     }
 }
 
-/// The caller's error.
+/// Returns the error code and message of a rejected command.
 #[track_caller]
 pub(crate) fn refused(outcome: &Outcome) -> (ErrorCode, &str) {
     match outcome {

@@ -5,17 +5,17 @@ use std::sync::Mutex;
 use super::*;
 use crate::checkpoint::sled_store::Step;
 
-/// The way in which the second of two checkpoints is written.
+/// How the second of two checkpoints is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Second {
     Difference,
-    /// Whole, of another state.
+    /// A full checkpoint of an unrelated state.
     Installed,
-    /// Whole, because there are so many before it.
+    /// A full checkpoint, forced by the number of incremental ones before it.
     Due,
 }
 
-/// Two checkpoints, of which the second one is cut off.
+/// Two checkpoints, of which the second is interrupted.
 struct Crash {
     place: SledPlace,
     old: History,
@@ -42,8 +42,8 @@ impl Crash {
         store.checkpoint(previous, &self.new.state, self.new.head())
     }
 
-    /// Opens the files that a crash left at `path`: they hold the old state or the new one, and the store goes on from
-    /// there.
+    /// Asserts that the files a crash left at `path` hold either the old or the new state, and that the store accepts
+    /// further checkpoints.
     fn expect_recovered(&self, step: Step, path: &Path) {
         let barrier = self.place.barrier.clone();
         let (store, loaded) = SledStateStore::open(path, barrier.clone()).unwrap();
@@ -54,15 +54,15 @@ impl Crash {
         assert!(loaded.state == expected.state, "{step:?}: a mix of two checkpoints");
         match (step, self.second) {
             (Step::Batch | Step::Packs, _) => assert!(!is_new, "{step:?}: taken before its head"),
-            // New files count once the marker names them.
+            // New files take effect only once the marker names them.
             (Step::Head | Step::Taken, Second::Installed | Second::Due) => assert!(!is_new, "{step:?}: not marked yet"),
-            // Written, and a copy sees what was written.
+            // The head is written but not synced, so the copy may already contain it.
             (Step::Head, Second::Difference) => {}
             (Step::Taken | Step::Marked | Step::Swept, _) => assert!(is_new, "{step:?}: taken, then lost"),
         }
         invariant_packs_of_the_checkpoint_only(&store);
 
-        // The later changes differ from those of the lost checkpoint.
+        // Use different changes from those of the lost checkpoint.
         let mut later = expected.clone().with_other_draws();
         store.checkpoint(Some(&loaded.state), &later.run(20), later.head()).unwrap();
         drop(store);
@@ -71,8 +71,8 @@ impl Crash {
     }
 }
 
-/// Copies of a place as a crash would leave it at each step of what `write` does. Of the batches, the first one and the
-/// last one are enough.
+/// Copies the store at each step of `write`, to simulate a crash there. Of the batches, only the first and last are
+/// copied.
 fn copied_at_each_step(
     place: &SledPlace,
     store: &SledStateStore,
@@ -143,7 +143,7 @@ fn a_crash_in_a_rewrite_leaves_one_set_of_files_and_the_state() {
         let (store, loaded) = SledStateStore::open(&path, place.barrier.clone()).unwrap();
         assert!(loaded.unwrap().state == history.state, "{step:?}");
         assert_eq!(engines(&path), [if is_marked { "sled-1" } else { "sled" }], "{step:?}");
-        // The rewrite can be made again.
+        // The rewrite can be retried.
         store.rewrite(&history.state, history.head()).unwrap();
         let mut later = history.clone();
         store.checkpoint(Some(&history.state), &later.run(20), later.head()).unwrap();
@@ -156,7 +156,7 @@ fn a_crash_in_a_rewrite_leaves_one_set_of_files_and_the_state() {
 #[test]
 fn a_store_whose_checkpoint_failed_takes_no_more_until_it_is_opened_again() {
     for second in [Second::Difference, Second::Installed] {
-        // An incremental one leaves nothing to delete.
+        // An incremental checkpoint has no old files to delete.
         let last = (second != Second::Difference).then_some(Step::Swept);
         for failing in [Step::Batch, Step::Packs, Step::Head, Step::Taken, Step::Marked].into_iter().chain(last) {
             let crash = Crash::new(second, 100);

@@ -1,4 +1,4 @@
-//! Damage of the files: refused and named, and never taken for another state.
+//! Corrupt files must be detected and reported, and never load as a different state.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use state::{RecordKey, RecordKind};
 use super::*;
 
 impl SledPlace {
-    /// Changes the engine's keys behind the store's back.
+    /// Modifies the engine's entries, bypassing the store.
     fn tamper(&self, change: impl FnOnce(&BTreeMap<Vec<u8>, Vec<u8>>, &mut Tampering)) {
         let (store, _) = self.open().unwrap();
         let mut tampering = Tampering::default();
@@ -24,7 +24,7 @@ impl SledPlace {
     }
 }
 
-/// Keys of the engine with their new values; without one to be deleted.
+/// New values for engine keys. `None` deletes the key.
 #[derive(Default)]
 struct Tampering(Vec<(Vec<u8>, Option<Vec<u8>>)>);
 
@@ -38,7 +38,7 @@ impl Tampering {
     }
 }
 
-/// A place whose newest checkpoint is a small difference, so that the engine has something to fall back to.
+/// Returns a store whose newest checkpoint is a small incremental one, so that sled has an earlier one to fall back to.
 fn place_of_two_checkpoints() -> (SledPlace, State) {
     let mut history = history();
     let place = SledPlace::holding(&history);
@@ -72,7 +72,7 @@ fn a_checkpoint_without_its_marker_is_refused() {
 #[test]
 fn a_store_that_lost_a_pack_is_refused() {
     let place = SledPlace::holding(&history());
-    // The last one has results of proposals: the state would load without it.
+    // The last pack holds proposal results, so the state would still load without it.
     place.tamper(|entries, tampering| tampering.remove(entries.keys().next_back().unwrap()));
     let damage = place.damage();
     assert!(matches!(damage, Damage::Count { what: "entries", expected, found } if expected > found), "{damage:?}");
@@ -120,7 +120,8 @@ fn a_pack_does_not_pass_for_one_of_another_checkpoint_or_another_record() {
     }
 }
 
-/// Checkpoint 2 was written twice, after the same first one. A pack of the one lies among those of the other.
+/// Checkpoint 2 is written twice on top of the same first checkpoint, and a pack from one attempt is mixed into the
+/// other.
 #[test]
 fn a_pack_of_a_checkpoint_that_was_not_taken_does_not_pass_for_one_that_was() {
     let mut history = history();
@@ -201,9 +202,9 @@ fn packs_of_many_chunks_are_loaded_and_the_first_bad_one_is_named() {
     assert_eq!(place.damage(), Damage::OpenPack { checkpoint, first, source });
 }
 
-/// Opens a copy of `place` with one of the engine's files changed: refused, or the same state.
+/// Opens a copy of `place` with one engine file modified, and asserts that it either fails or loads the same state.
 ///
-/// The engine must not turn damage into another state, and not go back without a word.
+/// The engine must not turn corruption into a different state or roll back silently.
 fn expect_refused_or_unharmed(place: &SledPlace, state: &State, file: &str, change: impl FnOnce(&mut Vec<u8>)) -> bool {
     let copy = directory();
     copy_tree(&place.path(), copy.path());

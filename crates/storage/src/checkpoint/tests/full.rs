@@ -1,4 +1,4 @@
-//! Whole checkpoints: when they come, and what becomes of the files before them.
+//! Tests of when full checkpoints are written and what happens to the old files.
 
 use super::*;
 use crate::checkpoint::sled_store::Step;
@@ -108,7 +108,7 @@ fn a_whole_checkpoint_leaves_the_files_before_it() {
     assert!(place.open().unwrap().1.unwrap().state == small.state);
 }
 
-/// An idle cluster takes no checkpoint after the one that has lost its records.
+/// An idle cluster takes no further checkpoint after the one that deleted its records.
 #[test]
 fn files_that_are_mostly_dead_are_written_anew_at_once() {
     let (mut large, mut small) = (History::new(21), History::new(22));
@@ -164,7 +164,7 @@ fn the_oldest_term_is_known_after_every_way_to_write() {
     store.checkpoint(None, &history.run(10), history.head()).unwrap();
     assert_eq!(store.holdings().oldest_term, 3, "a whole one needs nothing before it");
     drop(store);
-    // Nothing of it needs the terms that are said not to be needed.
+    // The store must open without the terms that it reported as unused.
     place.barrier.retire_before(3);
     let (store, loaded) = place.open().unwrap();
     assert!(loaded.unwrap().state == history.state);

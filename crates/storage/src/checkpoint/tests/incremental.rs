@@ -1,4 +1,4 @@
-//! Incremental checkpoints, and what they add up to.
+//! Tests of incremental checkpoints.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ fn a_difference_to_another_state_than_the_last_checkpoint_is_refused() {
     drop(store);
     let (store, loaded) = place.open().unwrap();
     assert!(loaded.unwrap().state == first);
-    // Nor is there a difference to a state that does not exist, or to one that an earlier checkpoint was compared with.
+    // The base also cannot be a state that was never checkpointed, or the base of an earlier checkpoint.
     let (second, third) = (history.run(1), history.run(1));
     store.checkpoint(Some(&first), &second, history.head()).unwrap();
     store.checkpoint(Some(&first), &third, history.head()).unwrap_err();
@@ -40,7 +40,7 @@ fn the_newest_of_many_checkpoints_wins() {
     }
     let current = store.current();
     assert_eq!((current.base, current.checkpoint), (1, 7), "a whole one came between");
-    // The counters are in each of them that applied something.
+    // Every checkpoint that applied a command contains the counters.
     let counters = RecordKey { kind: RecordKind::Counters, id: 0, part: 0 };
     let packs = packs_of(&store);
     assert_eq!(packs.iter().filter(|pack| pack.first == counters).count(), 6);
@@ -57,7 +57,7 @@ fn a_record_that_was_removed_may_come_again() {
     let place = SledPlace::new();
     let (store, _) = place.open().unwrap();
     store.checkpoint(None, &full, history.head()).unwrap();
-    // Differences hold between any two states.
+    // An incremental checkpoint works between any two states.
     for (previous, next) in [(&full, &empty), (&empty, &full), (&full, &empty)] {
         store.checkpoint(Some(previous), next, history.head()).unwrap();
         assert!(place.state_beside(&store) == *next);
@@ -92,7 +92,7 @@ fn packs_are_bounded_and_a_large_record_is_one_of_its_own() {
     let (store, _) = place.open().unwrap();
     let largest_record = limits::SECRET_VALUE_BYTES + 1_024;
     let sizes: Vec<_> = store.raw().into_iter().map(|(_, value)| value.len()).collect();
-    // Bytes that the seal and the keys add.
+    // Allow for the overhead of encryption and keys.
     assert!(sizes.iter().all(|size| *size <= largest_record.max(limits::CHECKPOINT_PACK_BYTES + 16 * 1_024)));
     let large = sizes.iter().filter(|size| **size > limits::SECRET_VALUE_BYTES).count();
     assert!(large > 0 && sizes.len() < 400, "{large} of {} packs", sizes.len());
@@ -106,7 +106,7 @@ fn commands_of_a_life() -> usize {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 4, ..ProptestConfig::default() })]
 
-    /// Checkpoints of any size, whole ones where they are due or asked for, and restarts between them.
+    /// Mixes checkpoints of any size, full checkpoints that are due or requested, and restarts.
     #[test]
     fn a_store_holds_the_last_of_any_checkpoints(
         seed: u64, steps in proptest::collection::vec((0..100_u32, 0..8_u32), 1..40), spare_entries in 0..4_000_u64,

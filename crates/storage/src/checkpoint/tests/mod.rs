@@ -1,4 +1,4 @@
-//! The state store on sled: what it promises across reopening, damage, crashes and failures.
+//! Tests the sled state store's guarantees across reopening, corruption, crashes and I/O failures.
 
 mod crash;
 mod damage;
@@ -33,7 +33,7 @@ impl SledPlace {
         self.directory.path().join("state")
     }
 
-    /// A place with a checkpoint of `history`.
+    /// Returns a fixture that contains a checkpoint of `history`.
     fn holding(history: &History) -> Self {
         let place = Self::new();
         let (store, _) = place.open().unwrap();
@@ -41,14 +41,14 @@ impl SledPlace {
         place
     }
 
-    /// The same directory elsewhere; no store may be open.
+    /// Copies the directory. No store may have it open.
     fn copy(&self) -> Self {
         let copy = Self { directory: directory(), barrier: self.barrier.clone() };
         copy_tree(&self.path(), &copy.path());
         copy
     }
 
-    /// The state that a restart would find now.
+    /// Returns the state that a restart would load now.
     fn state_beside(&self, _store: &SledStateStore) -> State {
         self.copy().open().unwrap().1.unwrap().state
     }
@@ -93,7 +93,7 @@ fn history() -> History {
     history
 }
 
-/// Takes checkpoints until the next one is to be whole.
+/// Writes checkpoints until a full one is due.
 fn make_whole_due(store: &SledStateStore, history: &mut History) {
     store.set_spare_bytes(u64::MAX);
     while store.current().checkpoint - store.current().base < limits::CHECKPOINTS_SINCE_WHOLE {
@@ -116,7 +116,7 @@ fn invariant_packs_of_the_checkpoint_only(store: &SledStateStore) {
     }
 }
 
-/// The names of the engine's directories at `path`.
+/// Returns the names of the engine directories in `path`.
 fn engines(path: &Path) -> Vec<String> {
     let names = fs::read_dir(path).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let mut names: Vec<_> = names.filter(|name| name.starts_with("sled")).collect();

@@ -1,4 +1,4 @@
-//! Accounts of tenants.
+//! Strategies for tenant accounts.
 
 use proptest::prelude::*;
 use state::{Account, AccountChange, AccountState, ChangeAccount, Command, NewAccount, PurgeAccount};

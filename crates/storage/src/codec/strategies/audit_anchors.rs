@@ -1,4 +1,4 @@
-//! Anchors of the audit trail.
+//! Strategies for audit trail anchors.
 
 use std::sync::Arc;
 

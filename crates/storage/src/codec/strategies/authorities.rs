@@ -1,4 +1,4 @@
-//! Authorities and certificates.
+//! Strategies for certificate authorities and certificates.
 
 use std::sync::Arc;
 

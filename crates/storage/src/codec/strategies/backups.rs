@@ -1,4 +1,4 @@
-//! Schedules of backups.
+//! Strategies for backup schedules.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Identities and their changes.
+//! Strategies for IAM identities and their changes.
 
 use std::sync::Arc;
 
@@ -288,7 +288,7 @@ fn change_of_sessions() -> impl Strategy<Value = IdentityChange> {
     ]
 }
 
-/// A record of each kind that is about identities.
+/// Generates an identity-related record of any kind.
 pub(super) fn record() -> impl Strategy<Value = (RecordKey, Record)> {
     let key = |kind, id| RecordKey { kind, id, part: 0 };
     let access_key = (any::<(u64, u64)>(), access_key_id(), bytes(), owner(), any::<bool>(), timestamp()).prop_map(

@@ -1,4 +1,4 @@
-//! Levels.
+//! Strategies for cluster levels.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Foundings.
+//! Strategies for cluster epochs and resuming after a restore.
 
 use std::sync::Arc;
 

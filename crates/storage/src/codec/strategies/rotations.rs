@@ -1,4 +1,4 @@
-//! Rotations under way, and rotators.
+//! Strategies for rotation jobs and rotators.
 
 use std::sync::Arc;
 

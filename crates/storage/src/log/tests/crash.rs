@@ -1,4 +1,4 @@
-//! The power fails at every call to the disk: what was acknowledged is there, in the order in which it was.
+//! Simulates a power failure at every disk call. Acknowledged changes must survive, in order.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use super::disk::{Fault, FaultyDisk, Random};
 use super::model::{Change, for_each_seed, next_call};
 use super::*;
 
-/// Makes calls until the power fails at the disk's call number `crash_at`; then the log must be the model after some
-/// number of changes, at least those that were acknowledged. Says whether the power did fail.
+/// Submits changes until the power fails at disk call `crash_at`. The recovered log must then match the model after
+/// some prefix of the changes that includes all acknowledged ones. Returns whether the power failed.
 fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
     let mut random = Random(seed);
     let options = sectors(4 + random.below(8));
@@ -26,7 +26,7 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
             }
             changes.extend(call.iter().cloned());
             submit(&log, call, endings.done(changes.len()));
-            // Mostly one at a time, sometimes several in a batch.
+            // Usually wait for each change, but sometimes let several share a batch.
             if random.below(3) > 0 {
                 while acknowledged < changes.len() && log.failed().is_none() {
                     let (number, result) = endings.next();
@@ -50,7 +50,7 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
         change.apply(&model);
     }
     assert_eq!(content(&model), found, "crash at {crash_at}, {acknowledged} of {} acknowledged", changes.len());
-    // The log goes on from there.
+    // The recovered log accepts new entries.
     let next = found.0.last.map_or(0, |last| last.index + 1);
     append(&log, entries(next..next + 3)).unwrap();
     let expected = content(&log);
@@ -59,7 +59,7 @@ fn survives_power_loss(seed: u64, crash_at: u64, calls: u64) -> bool {
     disk.calls() >= crash_at
 }
 
-/// Submits one call; changes that have no callback of their own get an empty append behind them.
+/// Submits one call. A change that has no callback of its own is followed by an empty append that carries `done`.
 fn submit(log: &SegmentLog, call: Vec<Change>, done: crate::log::Done) {
     let mut entries = Vec::new();
     for change in call {

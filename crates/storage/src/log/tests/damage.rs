@@ -1,4 +1,4 @@
-//! Damage in the files: refused and named, and never taken for the end of the log.
+//! Corruption must be detected and reported, and never mistaken for the end of the log.
 
 use std::os::unix::fs::FileExt;
 use std::thread;
@@ -8,7 +8,7 @@ use crate::log::salvage;
 
 type Files = Vec<(String, Vec<u8>)>;
 
-/// Two segments with a few batches each: votes, entries of one and two sectors, a truncation and a purge.
+/// Returns two segments with a few batches each: votes, entries of one and two sectors, a truncation and a purge.
 fn small_log() -> Files {
     let directory = directory();
     let log = open(&directory, sectors(6)).unwrap();
@@ -34,7 +34,7 @@ fn every_flipped_bit_of_a_log_is_refused_and_named() {
         for worker in 0..workers {
             let files = &files;
             scope.spawn(move || {
-                // A refused log is left as it is, so that one directory serves for all.
+                // Opening a corrupt log does not modify it, so one directory can be reused.
                 let directory = copy(files);
                 (worker..bits).step_by(workers).for_each(|bit| refuses_flipped_bit(&directory, files, bit));
                 assert_eq!(super::files(directory.path()), *files);
@@ -130,7 +130,7 @@ fn every_entry_but_the_damaged_one_is_found_in_a_refused_log() {
     }
 }
 
-/// A log whose batches are `vote`, an entry of four sectors, and perhaps another vote.
+/// Returns a log with a small batch, a batch with a four-sector entry, and one more batch if `has_another` is set.
 fn log_with_a_large_batch(has_another: bool) -> Files {
     let directory = directory();
     let log = open(&directory, sectors(16)).unwrap();
@@ -143,7 +143,7 @@ fn log_with_a_large_batch(has_another: bool) -> Files {
     files(directory.path())
 }
 
-/// The large batch starts behind header, preamble and the first entry.
+/// First sector of the large batch, after the header, the preamble and the first entry.
 const LARGE: usize = 3;
 
 fn without_sectors(files: &Files, lost: u32) -> Files {

@@ -1,4 +1,4 @@
-//! A disk that fails, waits or loses power when the test says so.
+//! A fault-injecting disk that can fail, block or lose power.
 
 use std::fs::{self, File};
 use std::io;
@@ -9,7 +9,7 @@ use std::sync::{Condvar, Mutex};
 use crate::log::sector::SECTOR_BYTES;
 use crate::log::segment::Disk;
 
-/// Deterministic numbers (splitmix64).
+/// A deterministic pseudorandom generator (SplitMix64).
 #[derive(Clone, Debug)]
 pub(super) struct Random(pub(super) u64);
 
@@ -23,12 +23,12 @@ impl Random {
     }
 }
 
-/// The fault that befalls a call when its number comes.
+/// A fault to inject at a given call.
 #[derive(Debug)]
 pub(super) enum Fault {
-    /// The call fails, and nothing else happens.
+    /// The call fails without side effects.
     Error,
-    /// This call fails, and so do all later ones. Each unsynced sector and each unsynced name is kept or lost.
+    /// This call and all later ones fail. Each unsynced sector and rename is either kept or lost.
     PowerLoss(Random),
 }
 
@@ -57,12 +57,12 @@ enum Undo {
 }
 
 impl FaultyDisk {
-    /// Makes call number `call`, from 1 on, go wrong.
+    /// Injects `fault` at the call with the given one-based number.
     pub(super) fn fail_at(&self, call: u64, fault: Fault) {
         self.state.lock().unwrap().fault = Some((call, fault));
     }
 
-    /// Lets calls wait from now on, until [`FaultyDisk::open_gate`].
+    /// Blocks all calls until [`FaultyDisk::open_gate`].
     pub(super) fn shut_gate(&self) {
         self.state.lock().unwrap().is_shut = true;
     }
@@ -80,12 +80,12 @@ impl FaultyDisk {
         self.state.lock().unwrap().syncs
     }
 
-    /// Bytes of each write.
+    /// Returns the size of each write.
     pub(super) fn writes(&self) -> Vec<usize> {
         self.state.lock().unwrap().writes.clone()
     }
 
-    /// Calls after the one that failed.
+    /// Returns the number of calls made after the fault.
     pub(super) fn calls_after_fault(&self) -> u64 {
         self.state.lock().unwrap().calls_after_fault.unwrap()
     }
@@ -105,7 +105,7 @@ impl FaultyDisk {
         }
         state.calls_after_fault = Some(0);
         if let Some((_, Fault::PowerLoss(mut random))) = state.fault.take() {
-            // A write or a new name is under way when the power goes; a sync may have ended or not begun.
+            // A write or rename is in flight when the power fails. A sync has either completed or not started.
             if !is_sync || random.below(2) == 0 {
                 act(&mut state)?;
             }
@@ -118,7 +118,7 @@ impl FaultyDisk {
 impl State {
     fn lose_power(&mut self, random: &mut Random) -> io::Result<()> {
         self.is_off = true;
-        // All, nothing, or each by chance.
+        // Lose everything, nothing, or a random subset.
         let kind = random.below(4);
         while let Some(undo) = self.undo.pop() {
             let is_lost = match kind {

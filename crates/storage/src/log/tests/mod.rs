@@ -1,4 +1,4 @@
-//! The log on disk: what it promises across reopening, damage, crashes and failures.
+//! Tests the on-disk log's guarantees across reopening, corruption, crashes and I/O failures.
 
 mod crash;
 mod damage;
@@ -22,7 +22,7 @@ use crate::scratch::directory;
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 const NODE: NodeId = NodeId(1);
 
-/// Segments of so many sectors, and no cache: reads come from the files.
+/// Returns options with segments of `count` sectors and no cache, so that reads go to disk.
 fn sectors(count: u64) -> LogOptions {
     LogOptions { segment_bytes: count * SECTOR_BYTES as u64, cache_bytes: 0, ..LogOptions::default() }
 }
@@ -31,7 +31,7 @@ fn open(directory: &TempDir, options: LogOptions) -> Result<SegmentLog, LogError
     SegmentLog::open_with(directory.path(), CLUSTER, NODE, options)
 }
 
-/// The segment files by name.
+/// Returns the names and contents of the segment files.
 fn files(directory: &Path) -> Vec<(String, Vec<u8>)> {
     let names = fs::read_dir(directory).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
     let mut names: Vec<_> = names.filter(|name| name.ends_with(".log")).collect();
@@ -45,7 +45,7 @@ fn put(directory: &Path, files: &[(String, Vec<u8>)]) {
     }
 }
 
-/// A directory with these files.
+/// Creates a directory with the given files.
 fn copy(files: &[(String, Vec<u8>)]) -> TempDir {
     let directory = directory();
     put(directory.path(), files);

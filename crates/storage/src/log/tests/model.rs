@@ -1,4 +1,4 @@
-//! Random changes, the log in memory as the model.
+//! Randomized tests that use the in-memory log as the reference model.
 #![allow(clippy::print_stderr, reason = "the seed is what replays a failure")]
 
 use std::env;
@@ -6,7 +6,8 @@ use std::env;
 use super::disk::Random;
 use super::*;
 
-/// A change that the model takes too. Entries are one by one: a crash can keep a part of what was appended at once.
+/// A change applied to both the log and the model. Each entry is a separate change, because a crash can keep part of an
+/// append.
 #[derive(Clone, Debug)]
 pub(super) enum Change {
     Append(crate::log::LogEntry),
@@ -26,7 +27,7 @@ impl Change {
     }
 }
 
-/// Changes that make sense to a log in the state of `model`, as one call: several only when they are entries.
+/// Generates the changes of one call that is valid in the state of `model`. Only an append yields more than one.
 pub(super) fn next_call(random: &mut Random, model: &MemoryLog) -> Vec<Change> {
     let state = model.state();
     let start = state.purged.map_or(0, |purged| purged.index + 1);

@@ -1,4 +1,4 @@
-//! The queue: order, grouping, bounds, and what a failure does.
+//! Tests of the write queue: ordering, group commit, backpressure and failure handling.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +14,7 @@ fn open_on(disk: &Arc<FaultyDisk>, directory: &TempDir, options: LogOptions) -> 
     SegmentLog::open_on(disk, directory.path(), CLUSTER, NODE, options)
 }
 
-/// Waits until the writer has taken all that is queued.
+/// Waits until the writer has drained the queue.
 fn until_taken(log: &SegmentLog) {
     while log.shared.queued() > 0 {
         thread::yield_now();
@@ -59,7 +59,7 @@ fn what_waits_is_written_and_synced_at_once() {
 #[test]
 fn full_queue_makes_callers_wait() {
     let frame = entry_frame_bytes("payload 1".len());
-    // Room is asked for before a change is taken in, so the last one may go beyond the bytes.
+    // Capacity is checked before a change is queued, so the last one can exceed the byte limit.
     for bound in
         [LogOptions { queue_changes: 4, ..sectors(64) }, LogOptions { queue_bytes: 3 * frame + 1, ..sectors(64) }]
     {
@@ -77,7 +77,7 @@ fn full_queue_makes_callers_wait() {
                     accepted.fetch_add(1, Ordering::SeqCst);
                 }
             });
-            // The loop ends in any case, so that a queue without a bound fails this test and does not hang it.
+            // The loop always terminates, so an unbounded queue fails this test instead of hanging it.
             while log.shared.waiting() == 0 && accepted.load(Ordering::SeqCst) < 9 {
                 thread::yield_now();
             }

@@ -1,4 +1,4 @@
-//! Segments come and go.
+//! Tests of segment rollover and deletion.
 
 use std::sync::Arc;
 use std::thread;
@@ -10,7 +10,7 @@ fn names(directory: &TempDir) -> Vec<String> {
     files(directory.path()).into_iter().map(|(name, _)| name).collect()
 }
 
-/// A log of one segment that is full, and the same log when the next segment has begun.
+/// Returns the files of a log with one full segment, and of the same log after the next segment was started.
 fn before_and_after_roll_over() -> [Vec<(String, Vec<u8>)>; 2] {
     let directory = directory();
     let log = open(&directory, sectors(4)).unwrap();
@@ -128,7 +128,7 @@ fn purge_that_is_not_durable_deletes_nothing() {
     while log.shared.queued() > 0 {
         thread::yield_now();
     }
-    // The first purge takes a new segment, which is four calls, then a write and a sync; the other fails at its write.
+    // The first purge needs a new segment (four calls), a write and a sync. The second one fails at its write.
     disk.fail_at(disk.calls() + 7, Fault::Error);
     log.purge(id(1, 9)).unwrap();
     disk.open_gate();
@@ -161,7 +161,7 @@ fn segments_of_another_size_are_read() {
     }
 }
 
-/// Waits for the thread that deletes files.
+/// Waits for the housekeeper to delete the segments before `from`.
 fn wait_until_on_disk_from(log: &SegmentLog, from: u64) {
     while log.on_disk_from() != from {
         thread::yield_now();
@@ -175,7 +175,7 @@ fn what_is_purged_is_on_no_disk_once_the_log_was_rolled() {
     append(&log, entries(0..8)).unwrap();
     log.purge(id(1, 5)).unwrap();
     append(&log, entries(8..9)).unwrap();
-    // The file holds the entries that were purged, with those that were not.
+    // The segment still holds the purged entries alongside the live ones.
     assert_eq!((log.on_disk_from(), log.state().purged.unwrap().index), (0, 5));
     drop(log);
     let log = open(&directory, sectors(64)).unwrap();
@@ -188,7 +188,7 @@ fn what_is_purged_is_on_no_disk_once_the_log_was_rolled() {
     append(&log, entries(10..11)).unwrap();
     wait_until_on_disk_from(&log, 9);
     assert!(!files(directory.path()).iter().any(|(_, bytes)| contains(bytes, b"payload 8")));
-    // A segment with nothing in it is not followed by another one.
+    // Rolling an empty segment does not create another one.
     log.roll().unwrap();
     log.roll().unwrap();
     append(&log, entries(11..12)).unwrap();

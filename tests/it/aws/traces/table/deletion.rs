@@ -1,4 +1,4 @@
-//! The end of secrets.
+//! Traces for secret deletion.
 
 use super::NOT_FOUND;
 use crate::aws::traces::trace::{Trace, answers, refuses, shows};
@@ -157,7 +157,7 @@ pub(super) const TRACES: &[Trace] = &[
             shows("GetSecretValue", r#"{"SecretId":"$name"}"#, r#"{"SecretString":"again"}"#),
         ],
     },
-    // The requests of Terraform's provider for a secret with `recovery_window_in_days = 0` and a version.
+    // The requests that the Terraform provider sends for a secret with `recovery_window_in_days = 0` and one version.
     Trace {
         name: "a plan is applied and destroyed twice",
         steps: &[

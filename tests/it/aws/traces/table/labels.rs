@@ -1,4 +1,4 @@
-//! Versions, and the labels on them.
+//! Traces for versions and staging labels.
 
 use crate::aws::traces::trace::{Trace, answers, refuses, refuses_somehow, shows};
 

@@ -1,4 +1,4 @@
-//! The table: what is asked, and what is answered, by subject.
+//! The recorded requests and expected responses, by topic.
 
 mod deletion;
 mod labels;
@@ -9,7 +9,6 @@ use super::trace::Trace;
 
 const NOT_FOUND: &str = "Secrets Manager can't find the specified secret.";
 
-/// All of them.
 pub(super) fn traces() -> impl Iterator<Item = &'static Trace> {
     [labels::TRACES, values::TRACES, names::TRACES, deletion::TRACES].into_iter().flatten()
 }

@@ -1,4 +1,4 @@
-//! The names of secrets, and the ways to find them.
+//! Traces for secret names and lookup.
 
 use super::NOT_FOUND;
 use crate::aws::traces::trace::{Trace, answers, refuses, shows};

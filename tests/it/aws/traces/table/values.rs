@@ -1,4 +1,4 @@
-//! Writing and reading: values, their tokens, and the metadata of a secret.
+//! Traces for reading and writing values, tokens and secret metadata.
 
 use crate::aws::traces::trace::{Trace, answers, is_silent, refuses, refuses_somehow, shows};
 

@@ -1,4 +1,4 @@
-//! `conclave iam`: the operations of AWS IAM, by the names that they have in the AWS CLI.
+//! Arguments of `conclave iam`. Subcommands have the same names as in the AWS CLI.
 
 mod policies;
 
@@ -27,148 +27,150 @@ pub(crate) enum IamCommand {
     Certificates(CertificateCommand),
     #[command(flatten)]
     Account(AccountCommand),
-    /// Ends all sessions of a role or a user that have begun, on every node at once.
+    /// Revoke all existing sessions of a role or user.
+    ///
+    /// Takes effect on every node immediately.
     RevokeSessions(RevokeArgs),
-    /// MFA devices.
+    /// Manage MFA devices.
     #[command(subcommand)]
     Mfa(MfaCommand),
-    /// Identity providers, whose tokens roles can be assumed with.
+    /// Manage OIDC identity providers, whose tokens can assume roles.
     #[command(subcommand)]
     OidcProvider(OidcProviderCommand),
 }
 
-/// Users and their access keys.
+/// User and access key commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// Makes a user.
+    /// Create a user.
     CreateUser {
-        /// Path, such as `/team/`; `/` when absent.
+        /// Path, such as `/team/` [default: /].
         #[arg(long)]
         path: Option<String>,
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// The ARN of a managed policy that bounds what it may do.
+        /// ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: Option<String>,
-        /// A tag; may be given several times.
+        /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows a user.
+    /// Show a user.
     GetUser {
-        /// The user; the caller when absent.
+        /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists users.
+    /// List users.
     ListUsers {
-        /// Lists only entries whose path begins with this.
+        /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Gives a user another name or path.
+    /// Change a user's name or path.
     UpdateUser {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
         /// New path.
         #[arg(long)]
         new_path: Option<String>,
-        /// New name of the user.
+        /// New user name.
         #[arg(long)]
         new_user_name: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes a user.
+    /// Delete a user.
     DeleteUser {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Sets tags of a user.
+    /// Add or update a user's tags.
     TagUser {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// A tag; may be given several times.
+        /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Removes tags of a user.
+    /// Remove tags from a user.
     UntagUser {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// The key of a tag that goes; may be given several times.
+        /// Key of a tag to remove (repeatable).
         #[arg(long = "tag-key", value_name = "KEY", required = true)]
         tag_keys: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the tags of a user.
+    /// List a user's tags.
     ListUserTags {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Makes an access key.
+    /// Create an access key.
     CreateAccessKey {
-        /// The user; the caller when absent.
+        /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the access keys of a user.
+    /// List a user's access keys.
     ListAccessKeys {
-        /// The user; the caller when absent.
+        /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Switches an access key on or off.
+    /// Activate or deactivate an access key.
     UpdateAccessKey {
-        /// The user; the caller when absent.
+        /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
-        /// The access key.
+        /// Access key ID.
         #[arg(long)]
         access_key_id: String,
-        /// `Active` or `Inactive`.
+        /// New status: `Active` or `Inactive`.
         #[arg(long)]
         status: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes an access key.
+    /// Delete an access key.
     DeleteAccessKey {
-        /// The user; the caller when absent.
+        /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
-        /// The access key.
+        /// Access key ID.
         #[arg(long)]
         access_key_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows when an access key was last used.
+    /// Show when an access key was last used.
     GetAccessKeyLastUsed {
-        /// The access key.
+        /// Access key ID.
         #[arg(long)]
         access_key_id: String,
         #[command(flatten)]
@@ -176,83 +178,83 @@ pub(crate) enum UserCommand {
     },
 }
 
-/// Groups.
+/// Group commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
-    /// Makes a group.
+    /// Create a group.
     CreateGroup {
-        /// Path, such as `/team/`; `/` when absent.
+        /// Path, such as `/team/` [default: /].
         #[arg(long)]
         path: Option<String>,
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows a group and who is in it.
+    /// Show a group and its members.
     GetGroup {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists groups.
+    /// List groups.
     ListGroups {
-        /// Lists only entries whose path begins with this.
+        /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Gives a group another name or path.
+    /// Change a group's name or path.
     UpdateGroup {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
         /// New path.
         #[arg(long)]
         new_path: Option<String>,
-        /// New name of the group.
+        /// New group name.
         #[arg(long)]
         new_group_name: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes a group.
+    /// Delete a group.
     DeleteGroup {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Puts a user into a group.
+    /// Add a user to a group.
     AddUserToGroup {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes a user out of a group.
+    /// Remove a user from a group.
     RemoveUserFromGroup {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the groups that a user is in.
+    /// List a user's groups.
     ListGroupsForUser {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
         #[command(flatten)]
@@ -260,120 +262,120 @@ pub(crate) enum GroupCommand {
     },
 }
 
-/// Roles.
+/// Role commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum RoleCommand {
-    /// Makes a role.
+    /// Create a role.
     CreateRole {
-        /// Path, such as `/team/`; `/` when absent.
+        /// Path, such as `/team/` [default: /].
         #[arg(long)]
         path: Option<String>,
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// Trust policy of the role, which says who may use it: JSON, or `file://` and the path of a file.
+        /// Trust policy that controls who may assume the role, as JSON or `file://PATH`.
         #[arg(long)]
         assume_role_policy_document: String,
-        /// Description.
+        /// Role description.
         #[arg(long)]
         description: Option<String>,
-        /// Seconds, 3,600 to 43,200.
+        /// Maximum session duration in seconds, 3600 to 43200.
         #[arg(long)]
         max_session_duration: Option<i64>,
-        /// The ARN of a managed policy that bounds what it may do.
+        /// ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: Option<String>,
-        /// A tag; may be given several times.
+        /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows a role.
+    /// Show a role.
     GetRole {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists roles.
+    /// List roles.
     ListRoles {
-        /// Lists only entries whose path begins with this.
+        /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Changes the description or the longest session of a role.
+    /// Change a role's description or maximum session duration.
     UpdateRole {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// Description.
+        /// Role description.
         #[arg(long)]
         description: Option<String>,
-        /// Seconds, 3,600 to 43,200.
+        /// Maximum session duration in seconds, 3600 to 43200.
         #[arg(long)]
         max_session_duration: Option<i64>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Describes a role anew.
+    /// Change a role's description.
     UpdateRoleDescription {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// Description.
+        /// Role description.
         #[arg(long)]
         description: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes a role.
+    /// Delete a role.
     DeleteRole {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Changes who may use a role.
+    /// Replace a role's trust policy.
     UpdateAssumeRolePolicy {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// The policy, as JSON, or `file://` and the path of it.
+        /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Sets tags of a role.
+    /// Add or update a role's tags.
     TagRole {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// A tag; may be given several times.
+        /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Removes tags of a role.
+    /// Remove tags from a role.
     UntagRole {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// The key of a tag that goes; may be given several times.
+        /// Key of a tag to remove (repeatable).
         #[arg(long = "tag-key", value_name = "KEY", required = true)]
         tag_keys: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the tags of a role.
+    /// List a role's tags.
     ListRoleTags {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
         #[command(flatten)]
@@ -381,106 +383,108 @@ pub(crate) enum RoleCommand {
     },
 }
 
-/// Client certificates, which AWS does not know.
+/// Client certificate commands, which have no AWS equivalent.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertificateCommand {
-    /// Lets a client certificate authenticate a user or a role; the caller, if neither is named.
+    /// Bind a client certificate to a user or role.
+    ///
+    /// The certificate then authenticates as that principal. If neither is given, it is bound to the caller.
     BindCertificate {
-        /// The one URI in the certificate, as `operator issue-client` has put it there.
+        /// The certificate's only URI, as passed to `operator issue-client`.
         #[arg(long)]
         certificate_uri: String,
-        /// The user.
+        /// User name.
         #[arg(long, conflicts_with = "role_name")]
         user_name: Option<String>,
-        /// The role.
+        /// Role name.
         #[arg(long, requires = "role_session_name")]
         role_name: Option<String>,
-        /// Name of the role's session, in its ARN and in records.
+        /// Role session name, shown in the session's ARN and in audit records.
         #[arg(long, requires = "role_name")]
         role_session_name: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes the binding of a client certificate away.
+    /// Remove a client certificate binding.
     UnbindCertificate {
-        /// The one URI in the certificate.
+        /// The certificate's only URI.
         #[arg(long)]
         certificate_uri: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists client certificates and the principals that they authenticate.
+    /// List client certificates and the principals they are bound to.
     ListCertificateBindings {
         #[command(flatten)]
         connection: Connection,
     },
 }
 
-/// Simulations, and what the account has.
+/// Policy simulation and account summary commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AccountCommand {
-    /// Tells what policies would decide.
+    /// Simulate requests against the given policies.
     SimulateCustomPolicy {
-        /// A policy, as JSON, or `file://` and the path of it; may be given several times.
+        /// Policy document, as JSON or `file://PATH` (repeatable).
         #[arg(long = "policy-input", required = true)]
         policy_input_list: Vec<String>,
-        /// A policy that bounds them, as JSON, or `file://` and the path of it.
+        /// Permissions boundary, as JSON or `file://PATH`.
         #[arg(long = "permissions-boundary-policy-input")]
         permissions_boundary_policy_input_list: Vec<String>,
-        /// Action, `service:Operation`; may be given several times.
+        /// Action, as `service:Operation` (repeatable).
         #[arg(long = "action-name", required = true)]
         action_names: Vec<String>,
-        /// On what [default: *]; may be given several times.
+        /// Resource ARN (repeatable) [default: *].
         #[arg(long = "resource-arn")]
         resource_arns: Vec<String>,
-        /// The policy of the resource, as JSON, or `file://` and the path of it.
+        /// Resource policy, as JSON or `file://PATH`.
         #[arg(long)]
         resource_policy: Option<String>,
-        /// The account that the resource is of, by its ARN.
+        /// ARN of the account that owns the resource.
         #[arg(long)]
         resource_owner: Option<String>,
-        /// Caller of the simulated request, by ARN.
+        /// ARN of the simulated caller.
         #[arg(long)]
         caller_arn: Option<String>,
-        /// A key of conditions and its value, a string; may be given several times.
+        /// Condition key and its string value (repeatable).
         #[arg(long = "context", value_name = "KEY=VALUE")]
         context: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Simulates decisions by the policies of a user, a group or a role.
+    /// Simulate requests against the policies of a user, group or role.
     SimulatePrincipalPolicy {
-        /// User, group or role whose policies are simulated.
+        /// ARN of the user, group or role whose policies to simulate.
         #[arg(long)]
         policy_source_arn: String,
-        /// A policy, as JSON, or `file://` and the path of it; may be given several times.
+        /// Additional policy document, as JSON or `file://PATH` (repeatable).
         #[arg(long = "policy-input")]
         policy_input_list: Vec<String>,
-        /// A policy that bounds them, as JSON, or `file://` and the path of it.
+        /// Permissions boundary, as JSON or `file://PATH`.
         #[arg(long = "permissions-boundary-policy-input")]
         permissions_boundary_policy_input_list: Vec<String>,
-        /// Action, `service:Operation`; may be given several times.
+        /// Action, as `service:Operation` (repeatable).
         #[arg(long = "action-name", required = true)]
         action_names: Vec<String>,
-        /// On what [default: *]; may be given several times.
+        /// Resource ARN (repeatable) [default: *].
         #[arg(long = "resource-arn")]
         resource_arns: Vec<String>,
-        /// The policy of the resource, as JSON, or `file://` and the path of it.
+        /// Resource policy, as JSON or `file://PATH`.
         #[arg(long)]
         resource_policy: Option<String>,
-        /// The account that the resource is of, by its ARN.
+        /// ARN of the account that owns the resource.
         #[arg(long)]
         resource_owner: Option<String>,
-        /// Caller of the simulated request, by ARN.
+        /// ARN of the simulated caller.
         #[arg(long)]
         caller_arn: Option<String>,
-        /// A key of conditions and its value, a string; may be given several times.
+        /// Condition key and its string value (repeatable).
         #[arg(long = "context", value_name = "KEY=VALUE")]
         context: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Counts what an account has.
+    /// Show the account's IAM entity counts.
     GetAccountSummary {
         #[command(flatten)]
         connection: Connection,

@@ -1,139 +1,139 @@
-//! Policies of identities: inline and managed ones, and their attachments.
+//! Arguments of the `conclave iam` commands for inline policies, managed policies and attachments.
 
 use clap::Subcommand;
 
 use crate::connection::Connection;
 
-/// Policies that belong to one identity.
+/// Inline policy commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum InlinePolicyCommand {
-    /// Gives a user an inline policy.
+    /// Add or replace a user's inline policy.
     PutUserPolicy {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
-        /// The policy, as JSON, or `file://` and the path of it.
+        /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows an inline policy of a user.
+    /// Show a user's inline policy.
     GetUserPolicy {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes an inline policy of a user.
+    /// Delete a user's inline policy.
     DeleteUserPolicy {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the inline policies of a user.
+    /// List a user's inline policies.
     ListUserPolicies {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Gives a group an inline policy.
+    /// Add or replace a group's inline policy.
     PutGroupPolicy {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
-        /// The policy, as JSON, or `file://` and the path of it.
+        /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows an inline policy of a group.
+    /// Show a group's inline policy.
     GetGroupPolicy {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes an inline policy of a group.
+    /// Delete a group's inline policy.
     DeleteGroupPolicy {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the inline policies of a group.
+    /// List a group's inline policies.
     ListGroupPolicies {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Gives a role an inline policy.
+    /// Add or replace a role's inline policy.
     PutRolePolicy {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
-        /// The policy, as JSON, or `file://` and the path of it.
+        /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows an inline policy of a role.
+    /// Show a role's inline policy.
     GetRolePolicy {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes an inline policy of a role.
+    /// Delete a role's inline policy.
     DeleteRolePolicy {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the inline policies of a role.
+    /// List a role's inline policies.
     ListRolePolicies {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
         #[command(flatten)]
@@ -141,159 +141,159 @@ pub(crate) enum InlinePolicyCommand {
     },
 }
 
-/// Managed policies.
+/// Managed policy commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ManagedPolicyCommand {
-    /// Makes a managed policy.
+    /// Create a managed policy.
     CreatePolicy {
-        /// Name of the policy.
+        /// Policy name.
         #[arg(long)]
         policy_name: String,
-        /// Path, such as `/team/`; `/` when absent.
+        /// Path, such as `/team/` [default: /].
         #[arg(long)]
         path: Option<String>,
-        /// The policy, as JSON, or `file://` and the path of it.
+        /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
-        /// Description.
+        /// Policy description.
         #[arg(long)]
         description: Option<String>,
-        /// A tag; may be given several times.
+        /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows a managed policy.
+    /// Show a managed policy.
     GetPolicy {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists managed policies.
+    /// List managed policies.
     ListPolicies {
-        /// `All`, `AWS` or `Local`.
+        /// Filter by scope: `All`, `AWS` or `Local`.
         #[arg(long)]
         scope: Option<String>,
-        /// Lists only policies that an identity has.
+        /// List only policies attached to a user, group or role.
         #[arg(long)]
         only_attached: bool,
-        /// Lists only entries whose path begins with this.
+        /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
-        /// `PermissionsPolicy` or `PermissionsBoundary`.
+        /// Filter by usage: `PermissionsPolicy` or `PermissionsBoundary`.
         #[arg(long)]
         policy_usage_filter: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes a managed policy.
+    /// Delete a managed policy.
     DeletePolicy {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Makes a version of a managed policy.
+    /// Create a new version of a managed policy.
     CreatePolicyVersion {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
-        /// The policy, as JSON, or `file://` and the path of it.
+        /// Policy document, as JSON or `file://PATH`.
         #[arg(long)]
         policy_document: String,
-        /// True if the new version is in force at once.
+        /// Make the new version the default, effective immediately.
         #[arg(long)]
         set_as_default: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows a version of a managed policy.
+    /// Show a version of a managed policy.
     GetPolicyVersion {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
-        /// `v` and the number of the version.
+        /// Version ID, such as `v2`.
         #[arg(long)]
         version_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the versions of a managed policy.
+    /// List the versions of a managed policy.
     ListPolicyVersions {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Deletes a version of a managed policy.
+    /// Delete a version of a managed policy.
     DeletePolicyVersion {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
-        /// `v` and the number of the version.
+        /// Version ID, such as `v2`.
         #[arg(long)]
         version_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Puts a version of a managed policy in force.
+    /// Set the default version of a managed policy.
     SetDefaultPolicyVersion {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
-        /// `v` and the number of the version.
+        /// Version ID, such as `v2`.
         #[arg(long)]
         version_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Sets tags of a managed policy.
+    /// Add or update a managed policy's tags.
     TagPolicy {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
-        /// A tag; may be given several times.
+        /// Tag to set (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Removes tags of a managed policy.
+    /// Remove tags from a managed policy.
     UntagPolicy {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
-        /// The key of a tag that goes; may be given several times.
+        /// Key of a tag to remove (repeatable).
         #[arg(long = "tag-key", value_name = "KEY", required = true)]
         tag_keys: Vec<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the tags of a managed policy.
+    /// List a managed policy's tags.
     ListPolicyTags {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the users, groups and roles that a managed policy concerns.
+    /// List the users, groups and roles that use a managed policy.
     ListEntitiesForPolicy {
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
-        /// `User`, `Role` or `Group` alone.
+        /// Filter by entity type: `User`, `Role` or `Group`.
         #[arg(long)]
         entity_filter: Option<String>,
-        /// Lists only entries whose path begins with this.
+        /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
-        /// `PermissionsPolicy` or `PermissionsBoundary`.
+        /// Filter by usage: `PermissionsPolicy` or `PermissionsBoundary`.
         #[arg(long)]
         policy_usage_filter: Option<String>,
         #[command(flatten)]
@@ -301,141 +301,141 @@ pub(crate) enum ManagedPolicyCommand {
     },
 }
 
-/// Managed policies of identities, and their boundaries.
+/// Policy attachment and permissions boundary commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AttachmentCommand {
-    /// Attaches a managed policy to a user.
+    /// Attach a managed policy to a user.
     AttachUserPolicy {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes a managed policy from a user.
+    /// Detach a managed policy from a user.
     DetachUserPolicy {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the managed policies attached to a user.
+    /// List the managed policies attached to a user.
     ListAttachedUserPolicies {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// Lists only entries whose path begins with this.
+        /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Attaches a managed policy to a group.
+    /// Attach a managed policy to a group.
     AttachGroupPolicy {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes a managed policy from a group.
+    /// Detach a managed policy from a group.
     DetachGroupPolicy {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the managed policies attached to a group.
+    /// List the managed policies attached to a group.
     ListAttachedGroupPolicies {
-        /// The group.
+        /// Group name.
         #[arg(long)]
         group_name: String,
-        /// Lists only entries whose path begins with this.
+        /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Attaches a managed policy to a role.
+    /// Attach a managed policy to a role.
     AttachRolePolicy {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes a managed policy from a role.
+    /// Detach a managed policy from a role.
     DetachRolePolicy {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// The managed policy, by its ARN.
+        /// Managed policy ARN.
         #[arg(long)]
         policy_arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the managed policies attached to a role.
+    /// List the managed policies attached to a role.
     ListAttachedRolePolicies {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// Lists only entries whose path begins with this.
+        /// List only entries whose path starts with this prefix.
         #[arg(long)]
         path_prefix: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Bounds what a user may do.
+    /// Set a user's permissions boundary.
     PutUserPermissionsBoundary {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// The ARN of a managed policy that bounds what it may do.
+        /// ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Ends that for a user.
+    /// Remove a user's permissions boundary.
     DeleteUserPermissionsBoundary {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Bounds what a role may do.
+    /// Set a role's permissions boundary.
     PutRolePermissionsBoundary {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
-        /// The ARN of a managed policy that bounds what it may do.
+        /// ARN of the managed policy to use as the permissions boundary.
         #[arg(long)]
         permissions_boundary: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Ends that for a role.
+    /// Remove a role's permissions boundary.
     DeleteRolePermissionsBoundary {
-        /// The role.
+        /// Role name.
         #[arg(long)]
         role_name: String,
         #[command(flatten)]

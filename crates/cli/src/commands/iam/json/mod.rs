@@ -1,4 +1,4 @@
-//! Answers as JSON.
+//! Converts IAM responses to JSON.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -30,13 +30,13 @@ use serde_json::{Map, Value, json};
 
 use crate::output::format::date;
 
-/// A value that can stand in an answer.
+/// A value that can appear in JSON output.
 pub(in crate::commands) trait Json {
-    /// Null is left out.
+    /// Converts to JSON. Fields that convert to null are omitted.
     fn json(&self) -> Value;
 }
 
-/// A policy, as JSON where it is some.
+/// A policy document, rendered as nested JSON if it parses.
 struct Document<'a>(&'a str);
 
 impl Json for Document<'_> {
@@ -149,7 +149,7 @@ objects! {
     GetAccountSummaryResponse(it) { "SummaryMap": it.summary_map }
 }
 
-/// AWS has the secret among the members of the key. Beside it, it stays for scripts of former releases.
+/// AWS nests the secret inside `AccessKey`. The top-level copy is kept for scripts written against earlier releases.
 impl Json for CreateAccessKeyResponse {
     fn json(&self) -> Value {
         let mut key = self.access_key.json();
@@ -158,7 +158,7 @@ impl Json for CreateAccessKeyResponse {
     }
 }
 
-/// Answers that say nothing.
+/// Implements `Json` for responses that have no fields.
 macro_rules! empty {
     ($($name:ident),+ $(,)?) => {
         $(impl Json for $name {
@@ -209,5 +209,5 @@ empty!(
     DeleteRolePermissionsBoundaryResponse,
 );
 
-// Behind the macros that it uses.
+// Must be declared after the macros that it uses.
 mod sessions;

@@ -1,4 +1,4 @@
-//! Answers on sessions and on what they begin with.
+//! Converts STS, MFA and OIDC provider responses to JSON.
 
 use client::sessions::{
     AddClientIdToOidcProviderResponse, AssumeRoleResponse, AssumeRoleWithWebIdentityResponse, AssumedRoleUser,

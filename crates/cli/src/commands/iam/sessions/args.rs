@@ -1,4 +1,4 @@
-//! `conclave login`, `conclave sts`, and what of `conclave iam` sessions begin with.
+//! Arguments of `conclave login`, `conclave sts`, and the `conclave iam` commands for sessions, MFA and OIDC.
 
 use std::path::PathBuf;
 
@@ -6,86 +6,86 @@ use clap::{Args, Subcommand};
 
 use crate::connection::Connection;
 
-/// The operations of AWS STS, by the names that they have in the AWS CLI.
+/// STS commands, named as in the AWS CLI.
 #[derive(Debug, Subcommand)]
 pub(crate) enum StsCommand {
-    /// Tells who the caller is.
+    /// Show the caller's identity.
     GetCallerIdentity {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Tells whose an access key is.
+    /// Show the account that owns an access key.
     GetAccessKeyInfo {
-        /// The access key.
+        /// Access key ID.
         #[arg(long)]
         access_key_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Begins a session of the caller, and prints its credentials.
+    /// Get temporary credentials for the caller.
     GetSessionToken {
-        /// 900 to 129,600.
+        /// Session duration in seconds, 900 to 129600.
         #[arg(long)]
         duration_seconds: Option<i64>,
-        /// The MFA device.
+        /// MFA device serial number (ARN).
         #[arg(long, requires = "token_code")]
         serial_number: Option<String>,
-        /// Code that the device shows.
+        /// Current MFA code.
         #[arg(long, requires = "serial_number")]
         token_code: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Begins a session of a role, and prints its credentials.
+    /// Assume a role and print its temporary credentials.
     AssumeRole {
-        /// The role.
+        /// Role ARN.
         #[arg(long)]
         role_arn: String,
-        /// Name of the session.
+        /// Session name.
         #[arg(long)]
         role_session_name: String,
-        /// The ARN of a managed policy that limits it; may be given several times.
+        /// ARN of a managed policy that restricts the session (repeatable).
         #[arg(long = "policy-arn", value_name = "ARN")]
         policy_arns: Vec<String>,
-        /// A policy that limits it, or `file://` and the path of one.
+        /// Inline policy that restricts the session, as JSON or `file://PATH`.
         #[arg(long)]
         policy: Option<String>,
-        /// 900 to 43,200, and no longer than the role allows.
+        /// Session duration in seconds, 900 to 43200, up to the role's maximum.
         #[arg(long)]
         duration_seconds: Option<i64>,
-        /// A tag of the session; may be given several times.
+        /// Session tag (repeatable).
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
-        /// The key of a tag that is handed on; may be given several times.
+        /// Key of a tag to pass on to chained sessions (repeatable).
         #[arg(long = "transitive-tag-key", value_name = "KEY")]
         transitive_tag_keys: Vec<String>,
-        /// External id that you have agreed on with the role's owner.
+        /// External ID agreed with the role's owner.
         #[arg(long)]
         external_id: Option<String>,
-        /// The MFA device.
+        /// MFA device serial number (ARN).
         #[arg(long, requires = "token_code")]
         serial_number: Option<String>,
-        /// Code that the device shows.
+        /// Current MFA code.
         #[arg(long, requires = "serial_number")]
         token_code: Option<String>,
-        /// Source identity: the person or program behind the session.
+        /// Source identity: the person or application behind the session.
         #[arg(long)]
         source_identity: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Begins a session of a role by the token of an identity provider, and prints its credentials.
+    /// Assume a role with an OIDC token and print its temporary credentials.
     AssumeRoleWithWebIdentity {
-        /// The role.
+        /// Role ARN.
         #[arg(long)]
         role_arn: String,
-        /// Name of the session. Required unless the token names the session.
+        /// Session name. Required unless the token supplies one.
         #[arg(long)]
         role_session_name: Option<String>,
-        /// The file that the token is in.
+        /// File containing the OIDC token.
         #[arg(long, value_name = "FILE")]
         web_identity_token_file: PathBuf,
-        /// 900 to 43,200, and no longer than the role allows.
+        /// Session duration in seconds, 900 to 43200, up to the role's maximum.
         #[arg(long)]
         duration_seconds: Option<i64>,
         #[command(flatten)]
@@ -93,58 +93,60 @@ pub(crate) enum StsCommand {
     },
 }
 
-/// The role or user whose sessions end.
+/// Selects the role or user whose sessions to revoke.
 #[derive(Debug, Args)]
 pub(crate) struct RevokeArgs {
-    /// A role.
+    /// Role name.
     #[arg(long, required_unless_present = "user_name", conflicts_with = "user_name")]
     pub(crate) role_name: Option<String>,
-    /// A user. Its access keys and certificates stay good.
+    /// User name. The user's access keys and certificates remain valid.
     #[arg(long)]
     pub(crate) user_name: Option<String>,
     #[command(flatten)]
     pub(crate) connection: Connection,
 }
 
-/// MFA devices.
+/// MFA device commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum MfaCommand {
-    /// Makes a device, shows its seed as a QR code for an app, and gives it to a user who types two codes.
+    /// Create an MFA device and enable it for a user.
+    ///
+    /// Shows the seed as a QR code for an authenticator app, then prompts for two codes.
     Enable {
-        /// The user; the caller when absent.
+        /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
-        /// Name of the device [default: the name of the user].
+        /// Device name [default: the user name].
         #[arg(long, value_name = "NAME")]
         device_name: Option<String>,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Takes a device from its user, and deletes it.
+    /// Deactivate and delete an MFA device.
     Disable {
-        /// The user; the caller when absent.
+        /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
-        /// The device.
+        /// MFA device serial number (ARN).
         #[arg(long)]
         serial_number: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Follows the clock of a device again, by two codes.
+    /// Resynchronize an MFA device's clock using two codes.
     Resync {
-        /// The user.
+        /// User name.
         #[arg(long)]
         user_name: String,
-        /// The device.
+        /// MFA device serial number (ARN).
         #[arg(long)]
         serial_number: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists the devices of a user.
+    /// List a user's MFA devices.
     List {
-        /// The user; the caller when absent.
+        /// User name [default: the caller].
         #[arg(long)]
         user_name: Option<String>,
         #[command(flatten)]
@@ -152,32 +154,33 @@ pub(crate) enum MfaCommand {
     },
 }
 
-/// The source of a provider's keys.
+/// Source of an OIDC provider's signing keys.
 #[derive(Debug, Args)]
 pub(crate) struct KeyArgs {
-    /// The provider's keys, a JWKS [default: they are fetched].
+    /// JWKS file with the provider's signing keys [default: fetch them].
     #[arg(long, value_name = "FILE", conflicts_with_all = ["jwks_url", "authorities"])]
     pub(crate) jwks: Option<PathBuf>,
-    /// Address of the keys [default: the one that the issuer names].
+    /// URL of the JWKS [default: the URL that the issuer advertises].
     #[arg(long, value_name = "URL")]
     pub(crate) jwks_url: Option<String>,
-    /// The only certificate authorities that count there, PEM [default: those of the nodes' systems].
+    /// Trust only these CAs when fetching keys (PEM) [default: each node's system trust store].
     #[arg(long = "ca-file", value_name = "FILE")]
     pub(crate) authorities: Option<PathBuf>,
 }
 
-/// Identity providers.
+/// OIDC identity provider commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum OidcProviderCommand {
-    /// Makes a provider known, so that roles can trust it.
+    /// Register a provider so that roles can trust it.
     Create {
-        /// The issuer as its tokens name it, `https://...`.
+        /// Issuer URL as it appears in tokens (`https://...`).
         #[arg(long)]
         url: String,
-        /// Issuer that the tokens name, if another provider has its URL: for clusters of Kubernetes with one issuer.
+        /// Issuer in the tokens, if another provider already uses that URL, as when Kubernetes clusters share an
+        /// issuer.
         #[arg(long, value_name = "URL")]
         token_issuer: Option<String>,
-        /// An audience that counts; may be given several times.
+        /// Client ID (audience) to accept (repeatable).
         #[arg(long = "client-id", value_name = "ID", required = true)]
         client_ids: Vec<String>,
         #[command(flatten)]
@@ -185,67 +188,69 @@ pub(crate) enum OidcProviderCommand {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Shows a provider.
+    /// Show a provider.
     Get {
-        /// The ARN.
+        /// Provider ARN.
         arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lists providers.
+    /// List providers.
     List {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Has a provider be known no more.
+    /// Delete a provider.
     Delete {
-        /// The ARN.
+        /// Provider ARN.
         arn: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Changes the keys of a provider, or where they are fetched.
+    /// Change a provider's signing keys or JWKS URL.
     SetKeys {
-        /// The ARN.
+        /// Provider ARN.
         arn: String,
         #[command(flatten)]
         keys: KeyArgs,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Has an API server of Kubernetes review the tokens of a provider, so that deleted service accounts are out.
+    /// Validate a provider's tokens with the Kubernetes TokenReview API.
+    ///
+    /// Tokens of deleted service accounts are then rejected.
     ReviewTokens {
-        /// The ARN.
+        /// Provider ARN.
         arn: String,
-        /// URL of the API server.
+        /// Kubernetes API server URL.
         #[arg(long, value_name = "URL", required_unless_present = "off", conflicts_with = "off")]
         api_server: Option<String>,
-        /// The file with the token of a service account that may create TokenReviews.
+        /// File containing the token of a service account that may create TokenReviews.
         #[arg(long, value_name = "FILE", required_unless_present = "off", conflicts_with = "off")]
         credential_file: Option<PathBuf>,
-        /// The only certificate authorities that count there, PEM [default: those of the nodes' systems].
+        /// Trust only these CAs for the API server (PEM) [default: each node's system trust store].
         #[arg(long = "ca-file", value_name = "FILE", conflicts_with = "off")]
         authorities: Option<PathBuf>,
-        /// Has the tokens reviewed no more.
+        /// Disable token review.
         #[arg(long)]
         off: bool,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lets an audience in.
+    /// Add a client ID.
     AddClientId {
-        /// The provider's ARN.
+        /// Provider ARN.
         arn: String,
-        /// The audience.
+        /// Client ID (audience).
         client_id: String,
         #[command(flatten)]
         connection: Connection,
     },
-    /// Lets an audience in no more.
+    /// Remove a client ID.
     RemoveClientId {
-        /// The provider's ARN.
+        /// Provider ARN.
         arn: String,
-        /// The audience.
+        /// Client ID (audience).
         client_id: String,
         #[command(flatten)]
         connection: Connection,

@@ -1,4 +1,4 @@
-//! `conclave sts`, and what of `conclave iam` sessions begin with.
+//! `conclave sts`, and the `conclave iam` commands for sessions, MFA devices and OIDC providers.
 
 pub(crate) mod args;
 
@@ -26,7 +26,6 @@ use crate::input::{policy_of, read_certificates, read_jwks, read_token};
 use crate::output::{Output, stdio};
 use crate::prompt;
 
-/// Runs an operation of STS.
 pub(crate) fn run(command: StsCommand, output: Output) -> anyhow::Result<()> {
     let answer = block_on(Box::pin(answer(command)))?;
     super::print(&answer, output)
@@ -94,7 +93,6 @@ async fn answer(command: StsCommand) -> anyhow::Result<Value> {
     })
 }
 
-/// Ends the sessions of a role or a user.
 pub(super) async fn revoke(args: RevokeArgs) -> anyhow::Result<Value> {
     let RevokeArgs { role_name, user_name, connection } = args;
     let sessions = connect(&connection)?.sessions();
@@ -107,14 +105,14 @@ pub(super) async fn revoke(args: RevokeArgs) -> anyhow::Result<Value> {
     })
 }
 
-/// MFA devices.
 pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
     Ok(match command {
         MfaCommand::Enable { user_name, device_name, connection } => {
             let client = connect(&connection)?;
             let user_name = match user_name {
                 Some(name) => {
-                    // Before the person scans a picture and types codes. Not everybody may look a user up.
+                    // Fail early, before the user scans the QR code and enters codes. Ignore other errors: the caller
+                    // may not be allowed to look up users.
                     let asked = client.identity().get_user(GetUserRequest { user_name: Some(name.clone()) }).await;
                     match asked {
                         Err(error) if error.code() == Some(ErrorCode::NoSuchEntity) => return Err(error.into()),
@@ -143,7 +141,7 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
                 authentication_code2,
             };
             if let Err(error) = devices.enable_mfa_device(request).await {
-                // The seed of a device that was not enabled is lost.
+                // The seed cannot be shown again, so delete the device that failed to enable.
                 let request = DeleteVirtualMfaDeviceRequest { serial_number };
                 let _ = devices.delete_virtual_mfa_device(request).await;
                 return Err(error.into());
@@ -175,7 +173,7 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
     })
 }
 
-/// Asks for a code of an MFA device.
+/// Prompts for an MFA code.
 pub(crate) fn code(prompt: &str) -> anyhow::Result<String> {
     let typed = prompt::line(prompt)?.context("stdin has no MFA code")?;
     Ok(typed.trim().to_owned())
@@ -185,7 +183,7 @@ fn two_codes() -> anyhow::Result<(String, String)> {
     Ok((code("MFA code (not shown): ")?, code("The next MFA code: ")?))
 }
 
-/// Shows a seed, as a picture where that can be seen.
+/// Prints a TOTP seed, with a QR code if stdout is a terminal.
 fn show(device: &str, seed: &str) -> anyhow::Result<()> {
     let mut out = stdio::raw_stdout();
     if stdio::stdout_is_terminal() {
@@ -198,7 +196,7 @@ fn show(device: &str, seed: &str) -> anyhow::Result<()> {
     Ok(out.flush()?)
 }
 
-/// Two rows of modules in one of characters, black on white whatever the terminal has.
+/// Renders a QR code with two module rows per line, in black on white regardless of the terminal's colors.
 fn picture(code: &QrCode) -> String {
     const MARGIN: i32 = 2;
     let range = -MARGIN..code.size() + MARGIN;
@@ -216,7 +214,6 @@ fn picture(code: &QrCode) -> String {
     rows
 }
 
-/// Identity providers.
 pub(super) async fn oidc_provider(command: OidcProviderCommand) -> anyhow::Result<Value> {
     Ok(match command {
         OidcProviderCommand::Create { url, token_issuer, client_ids, keys, connection } => {
@@ -289,7 +286,7 @@ mod tests {
         assert_eq!(picture.lines().count(), side.div_ceil(2));
         let first = picture.lines().nth(1).unwrap().replace("\x1b[30;107m", "").replace("\x1b[0m", "");
         assert_eq!(first.chars().count(), side);
-        // The corner of every code.
+        // The finder pattern in the top left corner.
         assert!(first.starts_with("  █▀▀▀▀▀█ "), "{first:?}");
     }
 }

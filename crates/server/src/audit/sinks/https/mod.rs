@@ -1,8 +1,8 @@
 //! The HTTPS sink: batches of newline-delimited JSON, sent by POST. A 2xx response confirms a batch.
 //!
-//! A batch that is rejected for its content (400, 413 or 422) is halved until it is accepted or is a single record.
-//! The status alone does not tell a bad record from a misconfigured collector that rejects everything. So a record is
-//! only skipped after the collector has accepted a different one and has then rejected this one again. All other
+//! A batch that is rejected for its content (400, 413 or 422) is halved until it is accepted or is a single record. The
+//! status alone does not distinguish a bad record from a misconfigured collector that rejects everything, so a record
+//! is only skipped after the collector has accepted a different one and has then rejected this one again. All other
 //! failures are retried indefinitely.
 
 use anyhow::{Context, anyhow, bail, ensure};
@@ -45,8 +45,7 @@ enum Verdict {
 }
 
 impl HttpsSink {
-    /// # Errors
-    /// A file that the configuration names cannot be read.
+    /// Creates the sink. Fails if a configured file cannot be read.
     pub(super) fn new(config: HttpsCollector) -> anyhow::Result<Self> {
         let sink = Self { config, batch_bytes: BATCH_BYTES, ceiling: (BATCH_BYTES, 0), last_accepted: None, probed: 0 };
         Authorities::read(sink.config.ca.as_deref())?;

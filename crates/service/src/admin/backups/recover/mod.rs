@@ -1,10 +1,10 @@
-//! RecoverSecret: the value that a secret had in a scheduled backup becomes a new version.
+//! RecoverSecret: restores a secret's value from a scheduled backup as a new version.
 //!
-//! This node reads the backup until the secret has come, which may take minutes. The value is written as if its caller
-//! had brought it, with the rights of the caller.
+//! This node scans the backup until it finds the secret, which may take minutes. The value is then written with the
+//! caller's permissions, as if the caller had supplied it.
 //!
-//! The request is authorized against the secret in the backup (`plan`), and the value is stored only under the tags,
-//! key and policy of that secret (`protection`, `writes`).
+//! The request is authorized against the secret in the backup, and the value is stored only under that secret's tags,
+//! KMS key and policy.
 
 pub(crate) mod plan;
 mod protection;
@@ -37,23 +37,21 @@ use crate::pipeline::deadline;
 use crate::pipeline::request_id::new_uuid;
 use crate::service::Service;
 
-/// Longest time of a search.
+/// Timeout for searching a backup.
 const SEARCH_TIME: Duration = Duration::from_secs(10 * 60);
 
-/// RecoverSecret's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoverSecretOutput {
-    /// ARN of the secret that has the value now.
+    /// The secret that now holds the value.
     pub arn: SecretArn,
-    /// Name of the secret.
     pub name: SecretName,
     /// The new version.
     pub version_id: Option<VersionId>,
-    /// Name of the backup.
+    /// The backup's name.
     pub backup: String,
-    /// Time when the backup was begun.
+    /// When the backup started.
     pub backup_at: Timestamp,
-    /// True if the secret has got the resource policy of the one that was recovered.
+    /// True if the original secret's resource policy was applied.
     pub policy_restored: bool,
 }
 
@@ -68,7 +66,7 @@ answers! {
     }
 }
 
-/// The search that a caller may ask for.
+/// An authorized backup search.
 struct Search {
     request: RecoverRequest,
     namespace: Namespace,
@@ -76,18 +74,18 @@ struct Search {
     terms: BackupTerms,
 }
 
-/// The result of a search in a backup.
+/// The result of searching a backup for a secret.
 pub(crate) struct Seen {
-    /// Time when the backup was begun.
+    /// When the backup started.
     pub(crate) at: Timestamp,
     pub(crate) secret: Option<Arc<Secret>>,
-    /// The version with the label AWSCURRENT.
+    /// The version labelled AWSCURRENT.
     pub(crate) current: Option<Arc<Version>>,
     pub(crate) policy: Option<Document>,
 }
 
 impl Service {
-    /// Gives a secret the value that it had at a time, or makes a secret with it.
+    /// Restores the value that a secret had at a given time, into the same secret or a new one.
     pub(crate) async fn recover_secret(
         &self,
         caller: &Caller,
@@ -112,7 +110,7 @@ impl Service {
         let found = tokio::time::timeout(SEARCH_TIME, Box::pin(self.search(&search, record.principal.as_ref()))).await;
         let (backup, seen) = found.map_err(|_| refused("The place of the backups is too slow.".to_owned()))??;
 
-        // The search may have taken the time of the request, and rights may have ended meanwhile.
+        // The search may have outlasted the request's deadline, and permissions may have been revoked in the meantime.
         let caller = caller.arriving_now();
         let _turn = self.pipeline.enter(&caller)?;
         record.work = Work::until(deadline(&caller));
@@ -122,7 +120,7 @@ impl Service {
         Ok((recovery, backup, at))
     }
 
-    /// Lets a caller in that may read backups.
+    /// Authenticates the caller and checks that it may read backups.
     async fn admit(
         &self,
         caller: &Caller,
@@ -141,7 +139,7 @@ impl Service {
         Ok(Search { request, namespace: ctx.namespace.clone(), at, terms: schedule.terms.clone() })
     }
 
-    /// Finds the secret in the last backup before the time.
+    /// Finds the secret in the last backup at or before the requested time.
     async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<(String, Seen), ApiError> {
         let failed = |error: PlaceError| refused(format!("The backup cannot be read: {}.", error.with_causes()));
         let turn = self
@@ -180,8 +178,8 @@ impl Service {
 const NO_SCHEDULE: &str = "There is no schedule of backups, so the cluster knows no place to look at.";
 const BUSY: &str = "This node searches another backup.";
 
-/// Returns the last backup that began at or before `at`. Falling back to an older one would silently return another
-/// value, so unreadable and truncated files are errors.
+/// Returns the last backup that started at or before `at`. Falling back to an older one would silently return a
+/// different value, so unreadable and truncated files are errors.
 fn choose(listing: &Listing, at: Timestamp) -> Result<&Found, ApiError> {
     if let Some(problems) = listing.problem_summary() {
         return Err(refused(format!(
@@ -226,7 +224,7 @@ fn is_named(secret: &Secret, id: &SecretId) -> bool {
     }
 }
 
-/// Looks for a secret until its policy has been passed, or its caller waits no more.
+/// Scans a backup for a secret. Stops after the secret's policy, or when the caller stops waiting.
 pub(crate) fn find(
     backup: BackupReader<impl Read>,
     barrier: &Arc<Barrier>,
@@ -234,7 +232,7 @@ pub(crate) fn find(
     waits: &Weak<()>,
 ) -> Result<Seen, BackupError> {
     let mut seen = Seen { at: backup.header().at, secret: None, current: None, policy: None };
-    // Records come in the order of their kinds: all secrets, then all versions, and later all policies.
+    // State records are ordered by kind: all secrets, then all versions, and later all policies.
     backup.visit(barrier, |key, record| {
         let last_kind = if seen.secret.is_some() { RecordKind::ResourcePolicy } else { RecordKind::Secret };
         if waits.strong_count() == 0 || key.kind > last_kind {

@@ -17,14 +17,13 @@ use crate::secrets::backed_up::SavedSecret;
 use crate::secrets::saved_value;
 use crate::secrets::targets::CurrentValue;
 
-/// RecoverSecret, parsed.
 pub(crate) struct RecoverRequest {
     pub(crate) secret: SecretTarget,
     pub(crate) new_name: Option<SecretName>,
     pub(crate) token: String,
 }
 
-/// Decides on `conclave:ReadBackup`. The audit record names the secret even if the request ends here.
+/// Authorizes `conclave:ReadBackup`. The audit record names the secret even if the request fails here.
 pub(super) fn may_read_backups(
     request: &RecoverRequest,
     ctx: &RequestContext<'_>,
@@ -37,7 +36,7 @@ pub(super) fn may_read_backups(
     decided
 }
 
-/// Decrypts the value that was found in `backup`, if the caller may have it.
+/// Authorizes the recovery, decrypts the value found in `backup`, and chooses where to store it.
 ///
 /// # Errors
 /// AccessDenied, ResourceNotFound, DecryptionFailure; InvalidRequest if the destination is protected differently.
@@ -66,7 +65,8 @@ pub(crate) fn plan(
     let destination = match existing {
         Some(_) if is_in_place => Destination::Original(secret.arn.clone()),
         Some(namesake) => {
-            // A mismatch tells something about the namesake, so only those who may write to it learn of one.
+            // A mismatch reveals information about the existing secret, so report it only to callers that may write to
+            // it.
             also_allowed(ctx, Action::PutSecretValue, &CurrentValue::Found(&namesake.arn))?;
             Destination::namesake(namesake, protection, ctx)?
         }
@@ -75,8 +75,8 @@ pub(crate) fn plan(
     Ok(Recovery { value, token: request.token, destination })
 }
 
-/// The existing secret that is to get the value: the one that the request names, or the one that an earlier attempt
-/// of the same request has created.
+/// Returns the existing secret that receives the value: the one that the request names, or one that an earlier attempt
+/// of the same request created.
 fn existing<'v>(request: &RecoverRequest, name: &SecretName, ctx: &'v RequestContext<'_>) -> Option<&'v Arc<Secret>> {
     let named = ctx.secret(&request.secret).ok().filter(|_| request.new_name.is_none());
     named.or_else(|| {
@@ -85,10 +85,10 @@ fn existing<'v>(request: &RecoverRequest, name: &SecretName, ctx: &'v RequestCon
     })
 }
 
-/// The action that the caller needs on the saved secret.
+/// Returns the action that the caller must be allowed on the secret in the backup.
 ///
-/// A recovery is a read, unless the value returns to its own secret and the caller cannot read it there. If the secret
-/// still exists, a copy also needs the permission to read it today.
+/// A recovery counts as a read, unless the value goes back into its own secret and the caller cannot read it there. If
+/// the secret still exists, making a copy also requires permission to read the live secret.
 fn needed_action(
     request: &RecoverRequest,
     saved: &Secret,

@@ -8,17 +8,18 @@ use types::{ApiError, ErrorCode, SecretArn, SecretName};
 
 use super::retarget::{Move, retarget};
 
-/// Everything attached to a secret that decides who can read it.
+/// The parts of a secret that determine who can read it.
 pub(super) struct Protection {
     /// The secret whose tags and key apply.
     pub(super) of: Arc<Secret>,
-    /// The policy with today's names of its principals. Deleted ones appear as IDs, so namesakes inherit nothing.
+    /// The policy, with the current names of its principals. Deleted principals appear as IDs, so a new principal with
+    /// the same name inherits nothing.
     policy: Option<Arc<str>>,
 }
 
 impl Protection {
-    /// The protection of a saved secret. If the secret still exists, today's protection counts instead, so that a copy
-    /// does not undo a revocation.
+    /// Returns the protection of a secret from a backup. If the secret still exists, its current protection applies
+    /// instead, so that a copy cannot undo a revocation.
     pub(super) fn of(saved: &Arc<Secret>, policy: Option<&Document>, state: &State) -> Self {
         match state.secret_by_arn(&saved.arn) {
             Some(live) => Self { of: live.clone(), policy: state.shown_resource_policy(live) },
@@ -32,13 +33,13 @@ impl Protection {
         self.policy.is_some()
     }
 
-    /// The policy for the secret with this ARN and name.
+    /// Returns the policy, rewritten for a secret with this ARN and name.
     pub(super) fn policy_for(&self, arn: &SecretArn, name: &SecretName) -> Result<Option<String>, ApiError> {
         let arns = Move { from: self.of.arn.as_str(), to: arn.as_str(), renames: *name != self.of.name };
         self.policy.as_deref().map(|text| retarget(text, arns)).transpose()
     }
 
-    /// Rejects a secret that is protected in any other way. An additional tag or statement can grant access just as a
+    /// Rejects a secret whose protection differs in any way. An extra tag or statement can grant access, just as a
     /// missing one can.
     pub(super) fn must_cover(&self, secret: &Secret, state: &State) -> Result<(), ApiError> {
         self.must_match_tags_and_key(secret, state)?;

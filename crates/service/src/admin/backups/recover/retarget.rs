@@ -1,7 +1,7 @@
-//! Moves a resource policy to a secret with another ARN.
+//! Rewrites a resource policy for a secret with a different ARN.
 //!
-//! A recovered secret has a new ARN suffix, and a copy also a new name. A `Deny` on the old ARN would silently stop
-//! applying, so each ARN pattern is rewritten until it matches the new ARN exactly if it matched the old one.
+//! A recovered secret has a new ARN suffix, and a copy also has a new name. A `Deny` on the old ARN would silently stop
+//! applying, so each ARN pattern is rewritten to match the new ARN if and only if it matched the old one.
 
 use policy::{Context, Kind, Layers, Named, Policy, Subject, SubjectKind};
 use serde_json::Value;
@@ -11,7 +11,7 @@ const SECRET_ID: &str = "secretsmanager:SecretId";
 const DEPENDS_ON_NAME: &str = "The secret's resource policy depends on its name in a way that cannot be transferred \
                                to another name. Recover the secret under its own name.";
 
-/// The ARNs that a policy moves between.
+/// The old and the new ARN.
 #[derive(Clone, Copy)]
 pub(super) struct Move<'a> {
     pub(super) from: &'a str,
@@ -20,10 +20,10 @@ pub(super) struct Move<'a> {
     pub(super) renames: bool,
 }
 
-/// Returns the policy for the new ARN. A text that needs no change is returned byte for byte.
+/// Returns the policy for the new ARN. A policy that needs no change is returned byte for byte.
 ///
 /// # Errors
-/// InvalidRequest if the secret is renamed and a pattern has a policy variable or is no ARN.
+/// InvalidRequest if the secret is renamed and a pattern contains a policy variable or is not an ARN.
 pub(super) fn retarget(text: &str, arns: Move<'_>) -> Result<String, ApiError> {
     let before: Value = serde_json::from_str(text).map_err(|_| ErrorCode::InternalService)?;
     let mut after = before.clone();
@@ -39,7 +39,7 @@ pub(super) fn retarget(text: &str, arns: Move<'_>) -> Result<String, ApiError> {
     Ok(if after == before { text.to_owned() } else { after.to_string() })
 }
 
-/// The entries of a list, or a single value in its place.
+/// Returns the elements of an array, or a single value as a one-element slice.
 fn each(value: &mut Value) -> &mut [Value] {
     match value {
         Value::Array(values) => values,
@@ -47,7 +47,7 @@ fn each(value: &mut Value) -> &mut [Value] {
     }
 }
 
-/// The values that a `Condition` element compares the secret's ARN with.
+/// Returns the values that a `Condition` element compares with the secret's ARN.
 fn secret_ids(condition: &mut Value) -> impl Iterator<Item = &mut Value> {
     let operators = condition.as_object_mut().into_iter().flat_map(|operators| operators.iter_mut());
     let compared = operators.filter(|(operator, _)| *operator != "Null").filter_map(|(_, keys)| keys.as_object_mut());
@@ -66,7 +66,7 @@ fn rewrite(patterns: &mut Value, arns: Move<'_>) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Asks the evaluator which ARNs a pattern matches; `None` if that depends on the request.
+/// Evaluates a pattern against both ARNs. Returns `None` if the result depends on the request.
 fn matches(pattern: &str, arns: [&str; 2]) -> Option<[bool; 2]> {
     if pattern.contains("${") {
         return None;

@@ -1,7 +1,8 @@
-//! The writes that store a recovered value. Each passes the request pipeline with the caller's permissions.
+//! The writes that store a recovered value. Each goes through the request pipeline with the caller's permissions.
 //!
 //! No command creates a secret together with its policy. Such a secret is therefore created empty, then given its
-//! policy, and the value comes last: an interrupted recovery leaves a secret without a value, never an unprotected one.
+//! policy, and only then its value. An interrupted recovery can leave a secret without a value, but never an
+//! unprotected one.
 
 use std::sync::Arc;
 
@@ -33,13 +34,13 @@ pub(crate) struct Recovery {
     pub(super) destination: Destination,
 }
 
-/// The secret that gets the value.
+/// The secret that receives the value.
 pub(super) enum Destination {
-    /// The secret in the backup itself.
+    /// The same secret as in the backup.
     Original(SecretArn),
-    /// Another secret that exists. `policy` is the text that it must get first.
+    /// A different, existing secret. `policy` must be attached before the value is written.
     Namesake { arn: SecretArn, policy: Option<String>, protection: Protection },
-    /// A secret that has to be created, from an input without token and value.
+    /// A secret that must be created. `input` has no token or value yet.
     New { input: Box<CreateSecretInput>, protection: Protection },
 }
 
@@ -53,7 +54,8 @@ pub(crate) struct Stored {
 }
 
 impl Destination {
-    /// An existing secret, which must be protected like the saved one. A missing policy is restored.
+    /// Targets an existing secret, which must have the same protection as the one in the backup. A missing policy is
+    /// restored.
     pub(super) fn namesake(
         secret: &Secret,
         protection: Protection,
@@ -69,7 +71,7 @@ impl Destination {
         Ok(Self::Namesake { arn: secret.arn.clone(), policy, protection })
     }
 
-    /// A new secret that is protected like the saved one.
+    /// Targets a new secret with the same protection as the one in the backup.
     pub(super) fn new(name: &SecretName, protection: Protection, ctx: &RequestContext<'_>) -> Result<Self, ApiError> {
         may_complete(name, &protection, ctx)?;
         let like = &protection.of;
@@ -85,7 +87,8 @@ impl Destination {
     }
 }
 
-/// The key as the secret named it, or its ARN if that name is an alias that has moved to another key.
+/// Returns the KMS key name that the secret used, or the key's ARN if that name is an alias that now points to another
+/// key.
 fn key_name(secret: &Secret, ctx: &RequestContext<'_>) -> Option<String> {
     let key = secret.kms_key_id.as_ref()?;
     let named = KeyTarget::parse(key.shown().to_owned(), &ctx.namespace);
@@ -93,7 +96,7 @@ fn key_name(secret: &Secret, ctx: &RequestContext<'_>) -> Option<String> {
     Some(if is_same { key.shown() } else { &*key.arn }.to_owned())
 }
 
-/// Rejects a caller that could create the secret but not give it its policy and value.
+/// Rejects a caller that could create the secret but not set its policy and value.
 fn may_complete(name: &SecretName, protection: &Protection, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let arn = new_arn(&ctx.namespace, name);
     let Some(text) = protection.policy_for(&arn, name)? else { return Ok(()) };
@@ -107,7 +110,7 @@ fn may_complete(name: &SecretName, protection: &Protection, ctx: &RequestContext
 }
 
 fn policy_input(arn: &SecretArn, text: String) -> PutResourcePolicyInput {
-    // Some callers may only put policies with this flag, and it must be truthful.
+    // Some callers may put policies only with this flag set, so set it whenever the policy is not public.
     let is_private = policy::Policy::parse(&text, policy::Kind::Resource).is_ok_and(|it| !it.grants_public_access());
     PutResourcePolicyInput {
         secret_id: Some(arn.as_str().to_owned()),
@@ -121,7 +124,7 @@ impl Recovery {
     /// Stores the value.
     ///
     /// # Errors
-    /// Those of CreateSecret, PutResourcePolicy and PutSecretValue.
+    /// Any error of CreateSecret, PutResourcePolicy or PutSecretValue.
     pub(crate) async fn store<R: Replicated>(
         self,
         pipeline: &Pipeline<R>,
@@ -167,7 +170,8 @@ impl Recovery {
 }
 
 use_case! {
-    /// PutResourcePolicy for a policy that was in force before. It may name deleted principals and may exclude the caller.
+    /// PutResourcePolicy for a policy that was previously in effect. The policy may name deleted principals and may
+    /// lock out the caller.
     RestorePolicy(PutResourcePolicyInput => PutResourcePolicyRequest) -> ResourcePolicyOutput
         = validate::put_resource_policy, action = PutResourcePolicy;
 }
@@ -215,8 +219,8 @@ impl Target for Protected<PutSecretValueRequest> {
 }
 
 use_case! {
-    /// PutSecretValue that checks the protection on the state that it is planned on. `apply` rejects the command if the
-    /// policy or the key has changed since.
+    /// PutSecretValue that checks the secret's protection during planning. `apply` rejects the command if the policy or
+    /// the key has changed since then.
     RestoreValue(Protected<PutSecretValueInput> => Protected<PutSecretValueRequest>) -> PutSecretValueOutput
         = parse_restore_value, action = PutSecretValue;
 }

@@ -2,12 +2,13 @@
 
 use types::{AccessKeyId, AccountId, ApiError, ErrorCode};
 
-/// The beginning of the ids of a session's credentials.
+/// The prefix of temporary access key IDs.
 const ID_PREFIX: &str = "ASIA";
 
 const BASE32: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
-/// An id of AWS's form, from which the account can be read: five bytes of its number and five drawn ones.
+/// Generates an access key ID in AWS's format, from which the account can be recovered: five bytes of account number
+/// followed by five random bytes.
 pub(crate) fn draw_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
     let [_, _, _, number @ ..] = account.number().to_be_bytes();
     let drawn = key_service::random::<5>();
@@ -17,7 +18,7 @@ pub(crate) fn draw_id(account: AccountId) -> Result<AccessKeyId, ApiError> {
     AccessKeyId::parse(&id).ok_or(ErrorCode::InternalService.into())
 }
 
-/// The account of a session's credentials; `None` for other ids.
+/// Extracts the account from a temporary access key ID. Returns `None` for other IDs.
 pub(crate) fn account_of(id: &AccessKeyId) -> Option<AccountId> {
     let digits = id.as_str().strip_prefix(ID_PREFIX).filter(|digits| digits.len() == 16)?;
     let number = digits.bytes().take(8).try_fold(0_u64, |number, byte| {

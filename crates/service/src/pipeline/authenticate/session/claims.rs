@@ -1,5 +1,5 @@
-//! The claims in the token of a session, and their bytes. The barrier has authenticated them before they are read, so
-//! claims that cannot be read were written by another version of this software.
+//! Session token claims and their binary encoding. The encryption barrier authenticates claims before they are decoded,
+//! so claims that fail to decode were written by a different release.
 
 use std::sync::Arc;
 
@@ -7,21 +7,18 @@ use state::{BuiltInPolicy, PolicyRef};
 use types::{AccessKeyId, AccountId, IdentityKind, Plaintext, SessionName, Tag, Timestamp, UniqueId};
 use zeroize::Zeroizing;
 
-/// The layout below. A token of another one is not opened.
+/// The format version. Tokens with any other version are rejected.
 const VERSION: u8 = 1;
 
 /// The owner of a session's credentials.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Holder {
-    /// The root of the account.
+    /// The account's root user.
     Root,
-    /// A user, with what it may do anyway.
+    /// A user, with the permissions that it already has.
     User(UniqueId),
-    /// A role.
     Role {
-        /// The role.
         role: UniqueId,
-        /// The name of the session.
         session: SessionName,
     },
 }
@@ -31,39 +28,37 @@ pub(crate) enum Holder {
 pub(crate) struct Federation {
     /// The ARN of the provider.
     pub(crate) provider: Arc<str>,
-    /// The issuer without its scheme.
+    /// The issuer URL without its scheme.
     pub(crate) issuer: Arc<str>,
-    /// The subject that the provider vouches for.
+    /// The subject that the provider asserts.
     pub(crate) subject: Arc<str>,
     /// The audience of the provider's token.
     pub(crate) audience: Arc<str>,
 }
 
-/// The claims of a session. They stay as they were when the session began; the permissions of its holder do not.
+/// A session's claims. They are fixed when the session is issued, whereas the holder's permissions can change.
 pub(crate) struct Claims {
-    /// The public half of the session's credentials.
     pub(crate) access_key: AccessKeyId,
-    /// The secret half.
     pub(crate) secret: Plaintext,
     pub(crate) account: AccountId,
     pub(crate) holder: Holder,
-    /// The log index of the state that it was begun on.
+    /// The log index of the state from which the session was issued.
     pub(crate) begun_on: u64,
     pub(crate) begun: Timestamp,
     pub(crate) ends: Timestamp,
-    /// Time of the last code of an MFA device.
+    /// When the caller last presented an MFA code.
     pub(crate) mfa: Option<Timestamp>,
-    /// The URI in the client certificate that it was begun with. With that certificate, and no other, the token is
-    /// enough on gRPC.
+    /// The URI in the client certificate with which the session was issued. Over gRPC, the token needs no signature
+    /// when presented with that certificate, and only that one.
     pub(crate) certificate: Option<Arc<str>>,
     pub(crate) source_identity: Option<Arc<str>>,
-    /// Each key once, ignoring case.
+    /// Keys are unique, ignoring case.
     pub(crate) tags: Vec<Tag>,
-    /// The keys of tags that sessions have too which are begun with this one.
+    /// Keys of the tags that chained sessions inherit.
     pub(crate) transitive: Vec<Arc<str>>,
-    /// A policy that limits it.
+    /// The inline session policy.
     pub(crate) policy: Option<Arc<str>>,
-    /// Managed policies that limit it.
+    /// The managed session policies.
     pub(crate) policies: Vec<PolicyRef>,
     pub(crate) federation: Option<Federation>,
 }
@@ -111,7 +106,7 @@ impl Claims {
         out.0
     }
 
-    /// Reads what [`Self::encode`] wrote; `None` for anything else.
+    /// Decodes the output of [`Self::encode`]. Returns `None` for anything else.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut read = Reader(bytes);
         if read.array()? != [VERSION] {
@@ -157,11 +152,11 @@ impl Claims {
     }
 }
 
-/// Numbers are little-endian, texts and lists have their lengths in front.
+/// Encodes numbers as little-endian, and strings and lists with a length prefix.
 struct Writer(Zeroizing<Vec<u8>>);
 
 impl Writer {
-    /// Appends like a vector, but leaves no copy behind when it has to move.
+    /// Appends bytes, zeroizing the old buffer on reallocation.
     fn bytes(&mut self, more: &[u8]) {
         let needed = self.0.len() + more.len();
         if needed > self.0.capacity() {
@@ -177,7 +172,7 @@ impl Writer {
     }
 
     fn length(&mut self, length: usize) {
-        // All that is written was bounded when it was parsed, far below.
+        // Parsing has already limited every length to far less than `u16::MAX`.
         self.bytes(&u16::try_from(length).unwrap_or(u16::MAX).to_le_bytes());
     }
 
@@ -248,7 +243,7 @@ impl<'a> Reader<'a> {
     }
 
     fn list<T>(&mut self, mut read: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
-        // Each entry takes bytes, so that a length that lies ends soon.
+        // Every entry consumes input, so a bogus length fails quickly.
         (0..self.length()?).map(|_| read(self)).collect()
     }
 }
@@ -314,7 +309,7 @@ mod tests {
         }
     }
 
-    /// Nothing that is a little wrong panics, takes much memory, or is read as something that writes other bytes.
+    /// Corrupted input must not panic, allocate excessively, or decode to claims that encode differently.
     #[test]
     fn no_damaged_claims_are_read_as_others() {
         let encoded = claims().encode();

@@ -1,15 +1,15 @@
-//! Sessions: credentials that end by themselves.
+//! Sessions: temporary credentials.
 //!
-//! A session is its token. The token holds all that the cluster knows of the session, sealed by the barrier, so any
-//! node takes it, and beginning one costs no entry of the log. The permissions of its holder are looked up with each
-//! request, on the state of that request.
+//! Sessions are stateless. The token holds everything the cluster knows about a session, encrypted by the encryption
+//! barrier, so any node can accept it and issuing one writes no log entry. The holder's permissions are looked up for
+//! each request, in that request's state.
 //!
-//! A token also holds the log index of the state that it was begun on. A revocation is a change of the user or role,
-//! and makes every session void that was begun on an older state. Indices decide that and not clocks, because clocks
-//! differ. Opened tokens are kept in memory, like the opened secrets of access keys.
+//! A token also holds the log index of the state from which it was issued. A revocation modifies the user or role and
+//! invalidates every session issued from an older state. The comparison uses log indices because clocks can disagree.
+//! Decrypted tokens are cached in memory, like decrypted secret access keys.
 //!
-//! A cluster that was restored from a backup may have forgotten revocations. So a token is sealed for one life of the
-//! cluster, and no other life opens it.
+//! A cluster restored from a backup may have lost revocations. A token is therefore bound to one cluster epoch and
+//! cannot be decrypted in any other.
 
 pub(crate) mod access_key_id;
 mod claims;
@@ -33,16 +33,15 @@ pub(crate) use claims::{Claims, Federation, Holder};
 pub(crate) use origin::Origin;
 pub(crate) use ticket::{ConsoleTerms, Person, Purpose};
 
-/// The beginning of every token.
 pub(crate) const PREFIX: &str = "v1.";
-/// The name of a session's own policy in decisions.
+/// The name of the inline session policy in authorization decisions.
 const SESSION_POLICY: &str = "session policy";
 
-/// A session whose token was opened.
+/// A session decrypted from its token.
 pub(crate) struct Session {
     claims: Claims,
     policy: Option<Arc<Policy>>,
-    /// The further terms of a session of the console.
+    /// Additional attributes of a console session.
     pub(crate) console: Option<ConsoleTerms>,
     /// The credentials behind a console session or link; absent for an STS session.
     pub(crate) origin: Option<Origin>,
@@ -63,7 +62,7 @@ impl fmt::Debug for Session {
 }
 
 impl Session {
-    /// Opens a token; `None` if this cluster has not issued it.
+    /// Decrypts a token. Returns `None` if this cluster did not issue it.
     pub(crate) fn open(barrier: &Barrier, lineage: Option<Lineage>, token: &str) -> Option<Self> {
         if token.len() > limits::SESSION_TOKEN_CHARS {
             return None;
@@ -78,7 +77,7 @@ impl Session {
         Some(Self { claims, policy: policy.map(Arc::new), console, origin: None })
     }
 
-    /// The principal of the session on a state; `None` if the holder is gone, or the session was revoked.
+    /// Returns the session's principal in `state`, or `None` if the holder was deleted or the session was revoked.
     pub(crate) fn principal(&self, state: &State) -> Option<Principal> {
         let claims = &self.claims;
         match &claims.holder {
@@ -99,7 +98,7 @@ impl Session {
         }
     }
 
-    /// Returns whether the session was signed out of, or a credential that it depends on was revoked.
+    /// Returns whether the session was signed out, or a credential that it depends on was revoked.
     pub(crate) fn is_revoked(&self, state: &State) -> bool {
         let is_unbound = |uri: &Arc<str>| !state.is_unrevoked(&Parent::Certificate(uri.clone()), self.begun_on);
         self.certificate.as_ref().is_some_and(is_unbound)
@@ -115,24 +114,24 @@ impl Session {
         self.claims.policies.iter().filter_map(id).collect()
     }
 
-    /// The policies that limit it, as they are now; `None` where none does.
+    /// Returns the current session policies, or `None` if the session has none.
     pub(crate) fn policies<'a>(&'a self, state: &'a State) -> Option<Vec<HeldPolicy<'a>>> {
         if self.policy.is_none() && self.claims.policies.is_empty() {
             return None;
         }
         let managed = self.claims.policies.iter().map(|policy| state.managed_named(*policy));
-        // A policy that is gone may have denied something. So nothing is allowed without it.
+        // A deleted policy may have denied something, so fail closed and allow nothing.
         let Some(mut policies) = managed.collect::<Option<Vec<_>>>() else { return Some(Vec::new()) };
         policies.extend(self.policy.iter().map(|policy| HeldPolicy { name: SESSION_POLICY, policy: policy.clone() }));
         Some(policies)
     }
 
-    /// Returns whether the session only lends the credentials of a user or of root.
+    /// Returns whether the session stands in for the long-term credentials of a user or of root.
     pub(crate) const fn is_of_long_term_credentials(&self) -> bool {
         !matches!(self.claims.holder, Holder::Role { .. })
     }
 
-    /// The session's tags, which replace those of its role.
+    /// Returns the session tags, which override the role's tags.
     pub(crate) fn tags(&self) -> &[Tag] {
         &self.claims.tags
     }
@@ -142,13 +141,13 @@ impl Session {
     }
 }
 
-/// Opens tokens, and keeps them opened.
+/// Decrypts session tokens and caches the results.
 pub(crate) struct Sessions {
     barrier: Arc<Barrier>,
     opened: Opened<String, Session>,
 }
 
-/// A token that is none.
+/// Error for an invalid token.
 struct NoSession;
 
 impl Sessions {
@@ -156,33 +155,33 @@ impl Sessions {
         Self { barrier, opened: Opened::new(limits::OPENED_SESSIONS) }
     }
 
-    /// Drops the sessions that have ended.
+    /// Evicts expired sessions from the cache.
     pub(crate) fn forget_ended(&self, now: Timestamp) {
         self.opened.retain(|_, session| !session.has_ended(now));
     }
 
-    /// The session of a token; `None` if this cluster has not issued the token.
+    /// Returns the session for a token, or `None` if this cluster did not issue the token.
     pub(crate) fn open(&self, token: &str, state: &State) -> Option<Arc<Session>> {
-        // A token never changes, and a node lives one life of its cluster, so there is no index to ask for.
+        // Tokens are immutable and a running node stays in one cluster epoch, so cache entries need no log index.
         let open = || Session::open(&self.barrier, state.lineage(), token).ok_or(NoSession);
         self.opened.get_or_open(token, 0, open).ok()
     }
 }
 
-/// The name that the tokens of a life of the cluster are sealed under. The first life has none.
+/// Returns the associated data that binds tokens to a cluster epoch. It is empty in the first epoch.
 fn name_of(lineage: Option<&Lineage>) -> &[u8] {
     lineage.map_or(&[], |lineage| &lineage.0)
 }
 
-/// The token of what is claimed, and how many bytes that takes.
+/// Encrypts claims into a token. Returns the token and the size of the encoded claims in bytes.
 pub(crate) fn seal(barrier: &Barrier, lineage: Option<Lineage>, claims: &Claims) -> (String, usize) {
     let claims = claims.encode();
     let sealed = barrier.seal(SealedKind::SessionToken, name_of(lineage.as_ref()), &claims);
     (format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed)), claims.len())
 }
 
-/// The client certificate that a session rests on: the caller's own, or that of the session which it is begun in. So
-/// the end of a certificate's binding ends every session that came of it.
+/// Returns the client certificate that a session depends on: the caller's own, or that of the caller's session.
+/// Unbinding a certificate therefore revokes every session derived from it.
 pub(crate) fn certificate_of(barrier: &Barrier, lineage: Option<Lineage>, credential: &Credential) -> Option<Arc<str>> {
     match credential {
         Credential::Signature(check) => Session::open(barrier, lineage, check.session_token()?)?.claims.certificate,

@@ -12,7 +12,7 @@ use crate::pipeline::caller::Credential;
 /// The credentials behind a ticket. A role switch keeps them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Origin {
-    /// Log index of the state on which the parents were authenticated.
+    /// The log index of the state against which the parents were authenticated.
     pub(crate) since: u64,
     pub(crate) parents: Vec<Parent>,
     /// The long-term or temporary access key that was presented, for the audit trail.
@@ -20,7 +20,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// The origin of a ticket that is issued to the caller of `ctx`.
+    /// Returns the origin for a ticket issued to the caller of `view`.
     pub(crate) fn of_caller(ctx: &RequestContext<'_>) -> Self {
         if let Some(origin) = ctx.session.as_ref().and_then(|session| session.origin.clone()) {
             return origin;
@@ -28,13 +28,13 @@ impl Origin {
         let access_key = match &ctx.caller.credential {
             Credential::Signature(check) => Some(check.access_key_id().clone()),
             Credential::CertificateWithSession { .. } => ctx.session.as_ref().map(|session| session.access_key.clone()),
-            // The claims name the certificate.
+            // The certificate is already in the claims.
             Credential::Certificate(_) | Credential::Console(_) | Credential::Nothing => None,
         };
         let principal = match &ctx.principal {
             Principal::User(user) => Some(Parent::User(user.id)),
             Principal::Session(session) => Some(Parent::Role(session.role)),
-            // Root cannot switch roles, and loses all its sessions with any of its credentials.
+            // Root cannot switch roles, and revoking any root credential revokes all root sessions.
             Principal::Root(_) | Principal::System => None,
         };
         let long_term_key = access_key.clone().filter(|_| ctx.session.is_none()).map(Parent::AccessKey);

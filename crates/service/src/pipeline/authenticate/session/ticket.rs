@@ -1,8 +1,8 @@
-//! Tickets: the cookies of the console, and the links that begin a session there.
+//! Tickets: console cookies and sign-in links.
 //!
-//! A ticket has the claims of a session, as a token of STS has. But a token travels in headers and URLs and proves
-//! nothing alone, while a ticket is the whole proof. So each of the three is sealed in its own way, and none is good as
-//! another.
+//! A ticket holds session claims, like an STS token. However, a token travels in headers and URLs and authenticates
+//! nothing by itself, whereas a ticket is a bearer credential. Tokens, cookies and links are therefore encrypted under
+//! different contexts, and none is valid as another.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -14,46 +14,45 @@ use zeroize::Zeroizing;
 use super::access_key_id::draw_id;
 use super::{Claims, Holder, Origin, Session, name_of};
 
-/// Bytes of a ticket. Browsers keep cookies of 4,096 with their names and attributes.
+/// The maximum ticket size. Browsers limit a cookie to 4,096 bytes, including its name and attributes.
 const TICKET_BYTES: usize = 3_800;
-/// The level from which every node checks the origin of a ticket.
+/// The cluster version from which every node checks a ticket's origin.
 const CHECKS_ORIGIN: Level = Level(3);
 const TOO_LARGE: &str = "The policies and tags of this session are too large for the console.";
 
-/// The use of a ticket.
 #[derive(Clone, Copy)]
 pub(crate) enum Purpose {
     Cookie = 1,
     Link = 2,
 }
 
-/// The terms that a session of the console has beside its claims.
+/// The attributes that a console session has in addition to its claims.
 #[derive(Clone, Copy)]
 pub(crate) struct ConsoleTerms {
-    /// End of this ticket. A click gets the browser a later one.
+    /// When this ticket expires. User activity renews the ticket with a later deadline.
     pub(crate) idle_ends: Timestamp,
-    /// The user who has signed in. The session ends with that user's sessions, also after a switch to a role.
+    /// The signed-in user. Revoking that user's sessions also revokes this one, even after a role switch.
     pub(crate) person: Option<Person>,
 }
 
-/// The user behind a session of the console.
+/// The user behind a console session.
 #[derive(Clone, Copy)]
 pub(crate) struct Person {
     pub(crate) user: UniqueId,
-    /// Log index of the state on which the user has signed in.
+    /// The log index of the state against which the user signed in.
     signed_in_on: u64,
-    /// True if the user has signed in with a password. The session ends with that password.
+    /// Whether the user signed in with a password. If so, the session is revoked along with that password.
     by_password: bool,
 }
 
 impl Person {
-    /// The user of a session that begins; `None` for root and for roles.
+    /// Returns the user of a new session, or `None` for root and for roles.
     pub(crate) const fn of(claims: &Claims, by_password: bool) -> Option<Self> {
         let Holder::User(user) = claims.holder else { return None };
         Some(Self { user, signed_in_on: claims.begun_on, by_password })
     }
 
-    /// The origin of a ticket from release 0.2.0, which names only the user and whether a password was used.
+    /// Derives the origin of a ticket from release 0.2.0, which records only the user and whether a password was used.
     fn origin(self, has_certificate: bool) -> Origin {
         let credential = match (self.by_password, has_certificate) {
             (true, _) => Some(Parent::Password(self.user)),
@@ -66,7 +65,8 @@ impl Person {
 }
 
 impl ConsoleTerms {
-    /// The end, then the length of the user's id or 0, then the id, the index and the way of signing in.
+    /// Encodes the idle deadline and the length of the user ID (0 if there is no user), followed by the user's ID, log
+    /// index and password flag.
     fn encode(&self) -> Vec<u8> {
         let mut bytes = self.idle_ends.as_millis().to_le_bytes().to_vec();
         let id = self.person.as_ref().map_or("", |person| person.user.as_str());
@@ -79,7 +79,7 @@ impl ConsoleTerms {
         bytes
     }
 
-    /// Reads the terms, and returns them with the bytes behind them.
+    /// Decodes the attributes and returns them with the remaining bytes.
     fn decode(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (idle_ends, rest) = bytes.split_first_chunk()?;
         let (length, rest) = rest.split_first()?;
@@ -97,7 +97,7 @@ impl ConsoleTerms {
 }
 
 impl Session {
-    /// Opens a ticket; `None` if this cluster has not issued it for that purpose.
+    /// Decrypts a ticket. Returns `None` if this cluster did not issue it for `purpose`.
     pub(crate) fn of_ticket(barrier: &Barrier, state: &State, purpose: Purpose, ticket: &Plaintext) -> Option<Self> {
         Self::open_ticket(barrier, state.lineage(), purpose, ticket)
     }
@@ -124,8 +124,8 @@ impl Session {
 }
 
 impl Claims {
-    /// The claims of a new session for a proved principal. If that is in a session, the new one has its limits and
-    /// ends no later. The caller sets `begun_on`.
+    /// Builds the claims of a new session for an authenticated principal. If the principal already has a session, the
+    /// new one inherits its restrictions and expires no later. The caller must set `begun_on`.
     pub(crate) fn continuing(
         principal: &Principal,
         session: Option<&Session>,
@@ -140,12 +140,12 @@ impl Claims {
         let before = session.map(|session| &session.claims);
         Ok(Self {
             access_key: draw_id(account)?,
-            // Nothing is signed in such a session. The caller stores the `Origin` here.
+            // Such a session signs no requests. The caller stores the `Origin` in this field.
             secret: Plaintext::new(Vec::new()),
             account,
             holder,
             begun_on: 0,
-            // A policy that revokes sessions by their age must find this one as old as its source.
+            // Keep the source's issue time, so that policies that revoke sessions by age also apply to this one.
             begun: before.map_or(now, |before| before.begun),
             ends: before.map_or(Timestamp::from_millis(u64::MAX), |before| before.ends),
             mfa: before.and_then(|before| before.mfa),
@@ -159,7 +159,7 @@ impl Claims {
         })
     }
 
-    /// Seals a ticket.
+    /// Encrypts the claims into a ticket.
     ///
     /// # Errors
     /// PackedPolicyTooLarge.
@@ -181,8 +181,8 @@ impl Claims {
     }
 }
 
-/// The name that a ticket is sealed under. From [`CHECKS_ORIGIN`] on it is one that release 0.2.0 cannot open, because
-/// after a rollback that release would accept tickets whose origin has been revoked.
+/// Returns a ticket's associated data. From [`CHECKS_ORIGIN`] onwards it differs from that of release 0.2.0, which
+/// after a downgrade would otherwise accept tickets whose origin has been revoked.
 fn name(lineage: Option<Lineage>, purpose: Purpose, level: Level) -> Vec<u8> {
     let format = if level >= CHECKS_ORIGIN { 0x10 } else { 0 };
     [&[format | purpose as u8], name_of(lineage.as_ref())].concat()

@@ -7,7 +7,7 @@ use crate::secrets::messages::{ReplicaRegionInput, RestoreSecretInput, TagInput}
 
 const TOKEN: &str = "6c155336-210f-43ee-9d2d-57a29a32e31c";
 
-/// In the account and region of the tests.
+/// Parses the input in the test account and region.
 fn create_secret(input: CreateSecretInput) -> Result<CreateSecretRequest, ApiError> {
     super::create_secret(input, &namespace())
 }

@@ -51,7 +51,7 @@ fn join(watchers: &Arc<Watchers>, topics: Vec<Topic>) -> Place {
     watchers.join(at(1), &principal(1), topics, 0).unwrap().0
 }
 
-/// The numbers of the marked secrets, and whether everything is marked.
+/// Returns the UIDs of the marked secrets, and whether everything is marked.
 fn marked(place: &Place) -> (Vec<u64>, bool) {
     let marks = place.take().marks;
     (marks.secrets.iter().map(|uid| uid.0).collect(), marks.all)

@@ -1,4 +1,4 @@
-//! An API server that answers as the test says.
+//! Token review tests against a mock Kubernetes API server.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -23,7 +23,7 @@ const AUDIENCE: &str = "sts.amazonaws.com";
 
 type Said = Arc<Mutex<(u16, Value)>>;
 
-/// Takes the message of Kubernetes only, and answers what is in `said`.
+/// Accepts only a well-formed TokenReview and responds with the contents of `said`.
 async fn review(State(said): State<Said>, headers: HeaderMap, message: String) -> (StatusCode, String) {
     let message: Value = serde_json::from_str(&message).unwrap();
     let expected = json!({
@@ -42,7 +42,7 @@ async fn keys(headers: HeaderMap) -> (StatusCode, &'static str) {
     if is_known { (StatusCode::OK, KEYS) } else { (StatusCode::FORBIDDEN, "") }
 }
 
-/// Starts the server; a provider whose tokens it reviews.
+/// Starts the mock server and returns a provider whose tokens it reviews.
 async fn server(said: Said, barrier: &Barrier) -> OidcProvider {
     let authority = CertificateAuthority::create("kubernetes", SystemTime::now()).unwrap();
     let own = authority.issue_server(&["localhost".to_owned()], SystemTime::now()).unwrap();
@@ -94,7 +94,7 @@ async fn a_token_is_good_if_the_api_server_knows_it_as_the_same() {
     };
 
     let (refused, unreachable) = (ErrorCode::InvalidIdentityToken, ErrorCode::IdentityProviderUnreachable);
-    // Each change of the provider has the token reviewed anew.
+    // Every change to the provider triggers a new review.
     for (changed_at, (status, answer, expected)) in (1..).zip([
         (201, accepting(SUBJECT, AUDIENCE), None),
         (201, json!({"status": {"user": {}, "error": "invalid bearer token"}}), Some(refused)),
@@ -108,12 +108,12 @@ async fn a_token_is_good_if_the_api_server_knows_it_as_the_same() {
         *said.lock().unwrap() = (status, answer.clone());
         assert_eq!(review(changed_at, true).await, expected, "{status} {answer}");
     }
-    // For some seconds the first answer counts.
+    // The first result stays cached for a few seconds.
     assert_eq!(review(1, true).await, None);
     assert_eq!(review(100, false).await, Some(unreachable), "a tenant's server is never on this machine");
 
     let by_nobody = OidcProvider { review: None, ..provider.clone() };
     providers.review(&by_nobody, &token, &vouched(), true, &Seat::new()).await.unwrap();
-    // Without another place for them, the keys come from there too.
+    // Without a separate JWKS URL, the keys also come from the API server.
     providers.keys(&provider, Some("1"), true, &Seat::new()).await.unwrap();
 }

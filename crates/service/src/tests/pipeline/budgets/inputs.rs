@@ -1,4 +1,4 @@
-//! Builds a request of any operation, in any size, from the table of its message.
+//! Builds a request of any size for any operation, from its message descriptor.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use types::{Plaintext, Timestamp, limits};
 use super::samples::{Fields, Samples};
 use crate::tests::support::world::START;
 
-/// The sample of a field that a request must not have.
+/// The sample value that marks a field as omitted.
 const ABSENT: &str = "-";
 
 /// The fields of a request, by paths such as `Tags.Key`.
@@ -22,9 +22,9 @@ pub(crate) struct Part {
     is_list: bool,
     is_number: bool,
     pub(crate) is_present: bool,
-    /// Entries of a list.
+    /// The number of entries, if the field is a list.
     entries: usize,
-    /// Repetitions of the repeatable part of a text, or the amount that is added to a number.
+    /// How often a string's repeatable part is repeated, or the amount added to a number.
     growth: usize,
 }
 
@@ -91,7 +91,7 @@ impl Shape {
         }
     }
 
-    /// Fills an input. Returns false if the APIs would reject the request for its bytes or entries.
+    /// Fills an input. Returns `false` if the request would exceed the APIs' limits on bytes or entries.
     pub(crate) fn fill(&self, message: &Message, input: &mut dyn Input, samples: &Samples) -> bool {
         let mut filler = Filler { shape: self, samples, bytes: 0, entries: 0, most_entries: message.most_entries() };
         filler.structure(message, "", 0, input).is_some()

@@ -1,9 +1,10 @@
-//! Every operation, at the largest input that it accepts, finishes within its step budget or is rejected.
+//! Checks that every operation, given the largest input that it accepts, finishes within its step budget or is
+//! rejected.
 //!
-//! The operations come from the table of use cases, so a new one is covered without a change here. Each starts from a
-//! small valid request. Optional fields are added, and then lists, texts and numbers grow until the operation rejects
-//! the request or the request exceeds the limits of the APIs. That search runs with a small budget to be quick, and the
-//! largest request then runs with the real one. Every attempt runs on the same state. A request must
+//! The operations come from the table of use cases, so new ones are covered automatically. Each starts from a small
+//! valid request. Optional fields are added, and then lists, strings and numbers grow until the operation rejects the
+//! request or the request exceeds the API limits. For speed, that search uses a small budget, and the largest request
+//! then runs with the real one. Every attempt runs on the same state. A request must:
 //!
 //! * not succeed after it has spent the real budget;
 //! * yield to other requests at least every [`LONGEST_TURN`] steps.
@@ -52,7 +53,7 @@ const OUTSIDE_THE_TABLE: [(&str, &str); 11] = [
     ("Unseal", "a body of UNPROVED_BODY_BYTES"),
 ];
 
-/// The progress of a request, from least to most.
+/// How far a request got, in increasing order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Rejected,
@@ -67,7 +68,7 @@ enum Stage {
 enum Prepared {
     Read(Box<dyn DynRead>),
     Write(Box<dyn DynWrite>),
-    /// Administration needs real nodes, so its input is only parsed.
+    /// Administrative operations need real nodes, so their input is only parsed.
     Parsed(Result<(), ApiError>),
 }
 
@@ -77,7 +78,7 @@ struct Case {
     prepare: fn(Box<dyn Any>) -> Prepared,
 }
 
-/// The cases by the places of their operations.
+/// Cases, keyed by operation index.
 #[derive(Default)]
 struct Cases(BTreeMap<usize, Case>);
 
@@ -182,7 +183,7 @@ impl Bench {
         (stage, result.map(drop))
     }
 
-    /// Runs a request on the state after the setup.
+    /// Runs a request against the state that the setup produced.
     async fn attempt(
         &self,
         operation: &Operation,
@@ -197,7 +198,7 @@ impl Bench {
         self.run(operation, &mut request, caller, steps).await
     }
 
-    /// Grows a request as far as it still gets to `stage`.
+    /// Grows a request to the largest size that still reaches `stage`.
     async fn largest(&self, operation: &Operation, mut shape: Shape, caller: &Caller, stage: Stage) -> Shape {
         let is_accepted = async |shape: &Shape| self.attempt(operation, shape, caller, PROBE_STEPS).await.0 >= stage;
         let paths: Vec<String> = shape.0.keys().cloned().collect();
@@ -268,7 +269,7 @@ async fn largest_inputs_stay_within_the_step_budget() {
     assert!(unreached.is_empty(), "add valid samples to samples.txt for these operations: {unreached:#?}");
     assert!(unserved.len() <= bench.cases.0.len() / 10, "too many operations fail with their samples: {unserved:#?}");
 
-    // The search really finds the limits.
+    // Check that the search actually found the limits.
     let mut size = |operation: &str, path: &str, dimension| {
         *largest.get_mut(operation).unwrap().0.get_mut(path).unwrap().size(dimension).unwrap()
     };

@@ -1,4 +1,4 @@
-//! The reader of `samples.txt`, whose header describes the format.
+//! Parser for `samples.txt`, whose header describes the format.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,7 +13,7 @@ pub(crate) struct Samples {
     outputs: BTreeMap<String, Vec<u8>>,
 }
 
-/// The values of fields by their names or paths.
+/// Field values, keyed by name or path.
 pub(crate) type Fields = BTreeMap<String, String>;
 
 struct Section {
@@ -64,12 +64,12 @@ impl Samples {
         self.sections.iter().filter(applies).flat_map(|section| section.fields.clone()).collect()
     }
 
-    /// Returns the value for all operations of the field with this path or name.
+    /// Returns the default value, shared by all operations, of the field with this path or name.
     pub(crate) fn default_of(&self, field: &str) -> Option<&str> {
         self.sections.iter().find(|section| section.names[0] == "*")?.fields.get(field).map(String::as_str)
     }
 
-    /// Replaces each `${label.Field}` by the output of a setup request.
+    /// Replaces each `${label.Field}` with the output of a setup request.
     pub(crate) fn resolve(&self, sample: &str) -> Vec<u8> {
         let mut parts = sample.split("${");
         let mut resolved = parts.next().unwrap().as_bytes().to_vec();

@@ -1,4 +1,4 @@
-//! Pools and budgets of the console's use cases.
+//! Fair sharing of pools and budgets among the console's use cases.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

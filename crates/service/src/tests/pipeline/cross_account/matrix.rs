@@ -1,7 +1,7 @@
-//! Every operation there is, asked for things of another account.
+//! Runs every operation against resources of another account.
 //!
-//! The table is compared with the list of operations: a developer who adds one says here how it names things, or that
-//! it names none.
+//! The table is checked against the list of operations, so a new operation must declare here how it names resources, or
+//! that it names none.
 
 use api::console::{DescribeSecretHistoryInput, ExplainOwnAccessInput, ListAllowedPrincipalsInput};
 use api::login_profiles::{DeleteLoginProfileInput, GetLoginProfileInput};
@@ -31,7 +31,7 @@ use crate::sts::messages::{AssumeRoleInput, GetAccessKeyInfoInput};
 use crate::tests::support::world::{World, token};
 use crate::{cloudwatch as m, console as c, iam as i, kms as k, secrets as s};
 
-/// Operations that name nothing of another account, or that no tenant may do in any case.
+/// Operations that cannot name another account's resources, or that no tenant may call.
 pub(crate) const NAMELESS: &[&str] = &[
     "secretsmanager:ListSecrets",
     "secretsmanager:GetRandomPassword",
@@ -110,12 +110,12 @@ pub(crate) const NAMELESS: &[&str] = &[
     "conclave:DeleteRotator",
 ];
 
-/// The result of an operation, as far as its caller sees it.
+/// An operation's name and its result as the caller sees it.
 pub(crate) type Said = (&'static str, String);
 
 macro_rules! matrix {
     ($($way:ident $use_case:path: $input:ident { $($member:ident: $value:expr),+ } $($only:ident)?;)+) => {
-        /// Asks all of them for these things.
+        /// Runs every operation against these resources.
         #[expect(clippy::needless_update, reason = "some inputs have no other members")]
         pub(crate) async fn ask_all(world: &World, caller: &Caller, things: &Things) -> Vec<Said> {
             let mut said = Vec::new();
@@ -129,7 +129,7 @@ macro_rules! matrix {
         }
     };
     (@ ($output:expr)) => { format!("{:?}", $output) };
-    // A new object has ids of its own.
+    // A new resource has unique IDs, so the output is not compared.
     (@ ($output:expr) made) => {{
         let _made = $output;
         "made".to_owned()

@@ -1,4 +1,4 @@
-//! Accounts to each other: nothing, unless a policy says otherwise.
+//! Tests of account isolation: no access across accounts unless a policy allows it.
 
 mod matrix;
 
@@ -37,7 +37,7 @@ const DEFAULT_KEY_ABROAD: &str = "You can't access a secret from a different AWS
                                   with the default KMS service key.";
 const ADMINISTRATOR: &str = "arn:aws:iam::aws:policy/AdministratorAccess";
 
-/// One of everything that a request can name.
+/// One resource of every kind that a request can name.
 #[derive(Clone, Default)]
 struct Things {
     secret: String,
@@ -58,13 +58,13 @@ struct Things {
     mfa_device: String,
     provider: String,
     certificate: String,
-    /// Name of an alarm, and of a topic.
+    /// Name of both an alarm and a topic.
     alarm: String,
     topic: String,
 }
 
 impl Things {
-    /// The answer without the names that the caller has given: only new information stays.
+    /// Removes the names that the caller supplied from a response, leaving only new information.
     fn without_names(&self, said: &str) -> String {
         let mut names: Vec<(&String, &str)> = vec![
             (&self.secret, "SECRET"),
@@ -89,7 +89,7 @@ impl Things {
         names.into_iter().fold(said.to_owned(), |said, (name, stands_for)| said.replace(name.as_str(), stands_for))
     }
 
-    /// Names of the same form that nothing has.
+    /// Returns well-formed names that no resource has.
     fn nowhere(&self, ciphertext: Vec<u8>, grant_token: String) -> Self {
         let none = "00000000-0000-4000-8000-000000000000";
         Self {
@@ -117,7 +117,7 @@ impl Things {
     }
 }
 
-/// Two accounts of one cluster.
+/// Two accounts in one cluster.
 struct Tenants {
     world: World,
     tenant: Caller,
@@ -141,7 +141,7 @@ impl Tenants {
         self.world.pipeline.write::<U>(caller, input).await.map(|answer| answer.output)
     }
 
-    /// A user with this policy.
+    /// Creates a user with this policy statement.
     async fn user(&self, root: &Caller, name: &str, statement: &str) -> Caller {
         let user_name = text(name);
         let new = CreateUserInput { user_name: user_name.clone(), tags: tags(), ..Default::default() };
@@ -196,7 +196,7 @@ impl Tenants {
         Ok(String::from_utf8(value.plaintext().expose_secret().to_vec()).unwrap())
     }
 
-    /// One of everything in the account of that root.
+    /// Creates one resource of every kind in the account of `root`.
     async fn furnish(&self, root: &Caller) -> Things {
         let secret = self.secret(root, "shared", None).await;
         let (key_id, key) = self.key(root).await;
@@ -308,10 +308,10 @@ fn code<T>(answer: Result<T, ApiError>) -> Option<ErrorCode> {
     answer.err().map(|error| error.code)
 }
 
-/// The matrix: each operation, asked by three callers of another account for an existing thing and for a missing one.
+/// Three callers from another account run every operation against an existing resource and a missing one.
 #[tokio::test]
 async fn what_another_account_has_is_answered_as_if_it_were_not_there() {
-    // Ciphertexts and grant tokens of another cluster mean nothing to this one.
+    // Ciphertexts and grant tokens from another cluster are meaningless in this one.
     let elsewhere = Tenants::new().await;
     for tenant_asks in [true, false] {
         let tenants = Tenants::new().await;
@@ -340,7 +340,7 @@ async fn what_another_account_has_is_answered_as_if_it_were_not_there() {
         asked.extend(matrix::NAMELESS);
         let all: BTreeSet<_> = crate::operations::OPERATIONS.iter().copied().collect();
         assert_eq!(asked, all, "each operation says in the table what it names");
-        // Nothing has become of it.
+        // The resources are unchanged.
         assert_eq!(tenants.get(owner, &there.secret).await.unwrap(), "value");
         assert_eq!(
             tenants.world.state().monitoring().all_alarms().filter(|alarm| alarm.terms.actions_enabled).count(),
@@ -385,7 +385,7 @@ async fn a_secret_is_read_from_another_account_for_as_long_as_its_policy_says_so
     assert_eq!(missing, ApiError::secret_not_found());
 
     tenants.open_secret(owner, &secret, TENANT).await;
-    // The key has a policy of its own.
+    // The key policy must allow the access too.
     let refused = tenants.get(&reader, &secret).await.unwrap_err();
     assert_eq!((refused.code, &*refused.message), (ErrorCode::AccessDenied, "Access to KMS is not allowed"));
     tenants.open_key(owner, &key, "123456789012", TENANT).await;
@@ -395,7 +395,7 @@ async fn a_secret_is_read_from_another_account_for_as_long_as_its_policy_says_so
         let batch = tenants.read::<secrets::BatchGetSecretValue>(caller, named).await.unwrap();
         assert_eq!((batch.secret_values.len(), batch.errors.len()), (1, 0));
     }
-    // Both accounts must allow it, and only in full is it named.
+    // Both accounts must allow the access, and the secret must be named by its full ARN.
     assert_eq!(code(tenants.get(&idle, &secret).await), Some(ErrorCode::AccessDenied));
     for short in ["shared", &secret[..secret.len() - 7]] {
         assert_eq!(tenants.get(&reader, short).await.unwrap_err(), missing, "{short}");
@@ -409,7 +409,7 @@ async fn a_secret_is_read_from_another_account_for_as_long_as_its_policy_says_so
     tenants.write::<secrets::PutSecretValue>(&reader, put("theirs")).await.unwrap();
     assert_eq!(tenants.get(owner, "shared").await.unwrap(), "theirs");
 
-    // A write that was decided while the policy was there is decided again once it is gone.
+    // A write that was authorized under the policy is authorized again once the policy is deleted.
     let target = tenants.world.state().secret_by_arn(&types::SecretArn::from_stored(&secret)).unwrap().arn.clone();
     tenants.world.before_next_proposal(move |cluster| {
         cluster.commit(state::Command::DeleteResourcePolicy(state::DeleteResourcePolicy { target })).unwrap();
@@ -502,7 +502,7 @@ async fn a_tenant_speaks_for_no_certificate_of_another_account() {
         assert_eq!(bind(&tenants.tenant, uri.to_owned()).await, Some(ErrorCode::InvalidInput), "{uri}");
     }
     assert_eq!(bind(&tenants.world.caller, "spiffe://corp/ns/web/sa/web".to_owned()).await, None);
-    // One is that of its root, from the beginning.
+    // The account's root has one binding from the start.
     for number in 1..types::limits::TENANT_CERTIFICATE_BINDINGS {
         assert_eq!(bind(&tenants.tenant, format!("spiffe://corp/{TENANT}/{number}")).await, None);
     }
@@ -524,7 +524,7 @@ async fn a_tenant_rotates_by_what_it_was_given() {
     let operator = r#""Effect":"Allow","Action":"conclave:*","Resource":"*""#;
     let operator = tenants.user(first, "operator", operator).await;
     assert_eq!(code(create(tenant, None, &[]).await), Some(ErrorCode::AccessDenied));
-    // A caller that may not read a secret does not get to use it either.
+    // A caller that cannot read a secret cannot hand it to a rotator either.
     assert_eq!(code(create(&operator, Some(TENANT), &[&master]).await), Some(ErrorCode::AccessDenied));
     assert_eq!(code(create(first, Some("999999999999"), &[]).await), Some(ErrorCode::ResourceNotFound));
     let own = tenants.secret(tenant, "own", None).await;
@@ -590,8 +590,8 @@ async fn only_the_first_account_administers_the_cluster() {
         let ctx = tenants.world.pipeline.context(caller, published.clone(), &mut record).unwrap();
         let request = crate::admin::quotas::ListQuotasRequest;
         for action in Action::ALL.iter().filter(|action| action.name().starts_with("conclave:")) {
-            // The consistency of one's own reads is no administration, and neither is a look at one's own rotators
-            // or usage.
+            // Choosing the consistency of one's own reads is not administration, nor is viewing one's own rotators or
+            // usage.
             let is_of_each_account = matches!(
                 action,
                 Action::LeaseRead
@@ -635,7 +635,7 @@ async fn a_closed_account_is_nobody_and_nowhere_until_it_is_opened_again() {
     for caller in [tenant, &user] {
         assert_eq!(code(tenants.get(caller, "shared").await), Some(ErrorCode::UnrecognizedClient));
     }
-    // To bind the certificate would not help.
+    // The error does not suggest binding the certificate, which would not help.
     assert_eq!(tenants.get(&certified, "shared").await.unwrap_err(), ApiError::from(ErrorCode::UnrecognizedClient));
     assert_eq!(tenants.get(first, &secret).await.unwrap_err(), ApiError::secret_not_found());
     let listed = tenants.read::<ListAccounts>(first, ListAccountsInput::default()).await.unwrap();

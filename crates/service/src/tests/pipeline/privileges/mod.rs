@@ -100,7 +100,7 @@ fn only_administrator_access_has_a_wildcard_action() {
     }
 }
 
-/// `apply` asks these two questions, so nodes of different releases would diverge if an answer ever changed.
+/// `apply` evaluates these two predicates, so nodes of different releases would diverge if either result ever changed.
 #[test]
 fn built_in_policies_do_not_affect_apply() {
     for policy in BuiltInPolicy::ALL {

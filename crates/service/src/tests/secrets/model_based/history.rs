@@ -1,4 +1,4 @@
-//! One history: each step is asked of the product and of the model.
+//! Runs each step of a history against both the service and the reference model.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -26,7 +26,7 @@ use crate::secrets::{
 use crate::tests::support::world::{World, text};
 
 const HOUR_MS: u64 = DAY_MS / 24;
-/// The second looks like an ARN's end, the third is no name.
+/// The second name looks like the end of an ARN, and the third is invalid.
 const NAMES: [&str; 3] = ["a", "a-b1c2d3", "no name"];
 const TOKENS: usize = 5;
 const LABELS: [&str; 6] = ["AWSCURRENT", "AWSPREVIOUS", "AWSPENDING", "one", "two", "ONE"];
@@ -35,26 +35,26 @@ fn token(number: usize) -> String {
     format!("token-{number:030}")
 }
 
-/// The way in which a request names a secret.
+/// How a request identifies a secret.
 #[derive(Clone, Debug)]
 pub(crate) enum Id {
     Name(&'static str),
-    /// Of one that is there.
+    /// The ARN of an existing secret.
     Arn(Index),
-    /// The same, without its suffix.
+    /// The ARN of an existing secret, without its random suffix.
     Partial(Index),
-    /// Of one that is gone.
+    /// The ARN of a purged secret.
     Gone(Index),
 }
 
-/// The labels that many puts give their versions.
+/// How a series of puts labels its versions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Versions {
-    /// Each version takes its one label from the one before.
+    /// Each version takes its only label from its predecessor.
     Unlabelled,
-    /// Each has a label of its own.
+    /// Each version has its own label.
     Labelled,
-    /// Each is the current one.
+    /// Each version becomes AWSCURRENT.
     Current,
 }
 
@@ -87,7 +87,7 @@ pub(crate) enum Action {
         to: Option<usize>,
         from: Option<usize>,
     },
-    /// Moves a label from where it is.
+    /// Moves a label from the version that currently has it.
     Move {
         name: &'static str,
         label: &'static str,
@@ -190,12 +190,12 @@ pub(crate) fn action_at_the_quotas() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// The product, the model, and what the product showed before the next step.
+/// The service, the model, and what the service reported after the previous step.
 pub(crate) struct Play {
     world: World,
     model: Model,
     shown: BTreeMap<String, (u64, Shown)>,
-    /// Numbers the tokens and labels of many puts.
+    /// Counter for the tokens and labels of a series of puts.
     drawn: usize,
     passed_ms: u64,
 }
@@ -288,7 +288,7 @@ impl Play {
                 let answer = self.world.write::<DeleteSecret>(input).await;
                 let expected = self.model.delete(&id, *window, *force, now);
                 if let (Ok(deleted), Ok(None)) = (&answer, &expected) {
-                    // The answer for a secret that did not exist is made up, except for its name.
+                    // For a secret that did not exist, only the name in the response is real.
                     assert!(id.starts_with("arn:") || deleted.name == id);
                     return;
                 }
@@ -320,7 +320,7 @@ impl Play {
                 same(answer.map(|got| read(&got)), expected.map(|version| Version { accessed: None, ..version }));
             }
             Action::Pass { hours } => {
-                // Whole days pass on the node's clock too, which dates reads.
+                // Whole days also pass on the node's clock, which determines LastAccessedDate.
                 self.passed_ms += hours * HOUR_MS;
                 self.world.pass_hours(*hours);
             }
@@ -362,7 +362,7 @@ impl Play {
         same(answer.map(drop), self.model.update_stage(id, label, to, from));
     }
 
-    /// Everything that can be seen is what the model has.
+    /// Asserts that all observable state matches the model.
     async fn compare(&mut self) {
         let mut shown = BTreeMap::new();
         for secret in &self.model.secrets {
@@ -429,19 +429,19 @@ impl Play {
         }
     }
 
-    /// The time that the next command will have.
+    /// Returns the timestamp that the next command will get.
     fn now(&self) -> u64 {
         self.world.cluster.lock().next_stamp().as_millis()
     }
 
-    /// The day that reads of this node leave.
+    /// Returns the LastAccessedDate that a read on this node would record.
     fn today(&self) -> u64 {
         let now = crate::tests::support::world::START.as_millis() + self.passed_ms;
         now - now % DAY_MS
     }
 }
 
-/// Demands the same outcome of both: equal answers, or one code, and one text where the text is known.
+/// Asserts equal outcomes: equal responses, or the same error code and, if the model knows it, the same message.
 fn same<T: Debug + PartialEq>(answer: Result<T, ApiError>, expected: Result<T, Refusal>) {
     match (answer, expected) {
         (Ok(answer), Ok(expected)) => assert_eq!(answer, expected),

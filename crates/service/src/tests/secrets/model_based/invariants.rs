@@ -1,4 +1,4 @@
-//! Invariants that hold after every request, checked in the product's own answers.
+//! Invariants that hold after every request, checked against the service's own responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +8,11 @@ use crate::secrets::messages::{ListSecretVersionIdsInput, ListSecretsInput, Secr
 use crate::secrets::{ListSecretVersionIds, ListSecrets};
 use crate::tests::support::world::{World, text};
 
-/// The view of one secret.
+/// A secret as the API reports it.
 #[derive(Clone, Debug)]
 pub(crate) struct Shown {
     pub(crate) description: SecretDescription,
-    /// All versions that have a value, in the order of creation, with their labels.
+    /// All versions that have a value, in creation order, with their labels.
     pub(crate) versions: Vec<(String, BTreeSet<String>, Timestamp, Option<Timestamp>)>,
 }
 
@@ -39,7 +39,7 @@ impl Shown {
     }
 }
 
-/// Each label is on at most one version, and Describe says so as ListSecretVersionIds does.
+/// Each label is on at most one version, and DescribeSecret agrees with ListSecretVersionIds.
 pub(crate) fn invariant_each_label_is_on_one_version(shown: &Shown) {
     let mut seen = BTreeSet::new();
     for (id, labels, ..) in &shown.versions {
@@ -55,13 +55,13 @@ pub(crate) fn invariant_each_label_is_on_one_version(shown: &Shown) {
     assert_eq!(described, listed);
 }
 
-/// One version is current once there is a value.
+/// A secret with a value has exactly one AWSCURRENT version.
 pub(crate) fn invariant_a_value_means_one_current_version(shown: &Shown) {
     let expected = usize::from(!shown.versions.is_empty());
     assert_eq!(shown.holders("AWSCURRENT").len(), expected, "{:?}", shown.versions);
 }
 
-/// A move of AWSCURRENT puts AWSPREVIOUS at its former place.
+/// When AWSCURRENT moves, its former version gets AWSPREVIOUS.
 pub(crate) fn invariant_previous_is_what_was_current(before: &Shown, after: &Shown) {
     let (from, to) = (before.holders("AWSCURRENT"), after.holders("AWSCURRENT"));
     if !from.is_empty() && from != to {
@@ -69,7 +69,6 @@ pub(crate) fn invariant_previous_is_what_was_current(before: &Shown, after: &Sho
     }
 }
 
-/// The quotas hold.
 pub(crate) fn invariant_quotas_hold(shown: &Shown) {
     let labels = shown.versions.iter().flat_map(|(_, labels, ..)| labels);
     let labels = labels.filter(|label| !["AWSCURRENT", "AWSPENDING", "AWSPREVIOUS"].contains(&label.as_str())).count();
@@ -77,13 +76,13 @@ pub(crate) fn invariant_quotas_hold(shown: &Shown) {
     assert!(shown.versions.len() <= limits::VERSIONS_PER_SECRET, "{} versions", shown.versions.len());
 }
 
-/// LastChangedDate is later after a change, and only then.
+/// LastChangedDate increases if and only if the secret changed.
 pub(crate) fn invariant_last_changed_date_increases(before: &Shown, after: &Shown, changed: bool) {
     let (earlier, later) = (before.description.last_changed_date, after.description.last_changed_date);
     assert!(if changed { earlier < later } else { earlier == later }, "{earlier:?} {later:?} changed: {changed}");
 }
 
-/// A version that is young is there after a step if it was before, with the date that it had.
+/// A recent version survives every step and keeps its creation date.
 pub(crate) fn invariant_young_versions_are_kept(before: &Shown, after: &Shown, now: Timestamp) {
     for (id, _, created, _) in &before.versions {
         if now.since(*created) <= limits::YOUNG_VERSION_AGE {
@@ -93,7 +92,7 @@ pub(crate) fn invariant_young_versions_are_kept(before: &Shown, after: &Shown, n
     }
 }
 
-/// Nothing shows that a purged secret ever was.
+/// A purged secret leaves no visible trace.
 pub(crate) async fn invariant_nothing_is_visible_after_purge(world: &World, purged: &[String]) {
     let input = ListSecretsInput { include_planned_deletion: Some(true), ..ListSecretsInput::default() };
     let listed = world.read::<ListSecrets>(input).await.unwrap().secrets;

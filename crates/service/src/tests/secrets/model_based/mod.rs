@@ -1,4 +1,4 @@
-//! Random histories: the product answers every sequence of requests as a naive model of the API does.
+//! Model-based tests: for random request sequences, the service responds like a naive reference model of the API.
 
 mod history;
 mod invariants;
@@ -50,7 +50,7 @@ proptest! {
 fn the_quota_of_versions_spares_the_young_and_the_labelled() {
     let put = |count| Action::Puts { count, versions: Versions::Unlabelled };
     let mut actions = vec![Action::create("a")];
-    // A hundred and one versions on one day do not fit. A day later the oldest make room, one for each new one.
+    // 101 versions in one day exceed the quota. A day later, each new version evicts the oldest one.
     actions.extend([put(60), put(60), Action::Pass { hours: 25 }, put(60), put(60)]);
     play(&actions);
 }

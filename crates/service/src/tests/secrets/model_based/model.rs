@@ -1,7 +1,8 @@
-//! The API of secrets, written down a second time from its description: plain lists, looked through from the front.
+//! A reference model of the Secrets Manager API, written independently from its documentation, using plain lists and
+//! linear search.
 //!
-//! It shares no code with the product and depends on nothing, so that the tests of whole clusters can read it too. It
-//! has no clock: callers tell it the time.
+//! It shares no code with the service and has no dependencies, so the cluster tests can include it too. It has no
+//! clock: callers pass the time in.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ const VERSIONS_OF_A_SECRET: usize = 100;
 const TAGS_OF_A_SECRET: usize = 50;
 pub(crate) const DAY_MS: u64 = 86_400_000;
 
-/// A refusal: AWS's code, and its text where AWS's text is known.
+/// An error: AWS's code and, where known, AWS's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) code: &'static str,
@@ -31,7 +32,7 @@ fn refused_somehow<T>(code: &'static str) -> Result<T, Refusal> {
     Err(Refusal { code, text: None })
 }
 
-/// A value: whether it is a text, and its bytes.
+/// A secret value: whether it is a string, and its bytes.
 pub(crate) type Value = (bool, Vec<u8>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,25 +54,26 @@ pub(crate) struct Secret {
     pub(crate) tags: Option<Vec<(String, String)>>,
     pub(crate) created: u64,
     pub(crate) accessed: Option<u64>,
-    /// Time when the deletion was asked for, and the end of the window.
+    /// When deletion was requested, and when the recovery window ends.
     pub(crate) deletion: Option<(u64, u64)>,
     pub(crate) versions: Vec<Version>,
-    /// Grows with each change that LastChangedDate shows.
+    /// Incremented by each change that advances LastChangedDate.
     pub(crate) changes: u64,
 }
 
-/// A version as Put tells of it.
+/// A version ID and its labels, as PutSecretValue returns them.
 pub(crate) type Written = (String, BTreeSet<String>);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
     pub(crate) secrets: Vec<Secret>,
-    /// ARNs of secrets that are gone.
+    /// ARNs of purged secrets.
     pub(crate) purged: Vec<String>,
 }
 
 impl Model {
-    /// CreateSecret. The ARN is the product's to choose: a secret that is new has an empty one until [`Self::adopt`].
+    /// Models CreateSecret. The service chooses the ARN, so a new secret's ARN is empty until [`Self::adopt`] is
+    /// called.
     pub(crate) fn create(
         &mut self,
         name: &str,
@@ -90,8 +92,7 @@ impl Model {
             return match (secret.versions.iter().find(|version| version.id == token), &value) {
                 (Some(version), Some(value)) if version.value == *value => Ok(Some(token.to_owned())),
                 (Some(_), _) => token_in_use(token, &secret.arn),
-                // A version that made room for younger ones leaves no trace, so the token alone tells a repeated
-                // request.
+                // An evicted version leaves no trace, so only the token identifies a retry.
                 (None, None) if secret.created_with == token => Ok(None),
                 (None, _) => refused(
                     "ResourceExistsException",
@@ -119,14 +120,14 @@ impl Model {
         Ok(has_value.then(|| token.to_owned()))
     }
 
-    /// Tells the ARN of the secret that was created last.
+    /// Sets the ARN of the most recently created secret.
     pub(crate) fn adopt(&mut self, arn: &str) {
         if let Some(secret) = self.secrets.last_mut().filter(|secret| secret.arn.is_empty()) {
             secret.arn = arn.to_owned();
         }
     }
 
-    /// PutSecretValue.
+    /// Models PutSecretValue.
     pub(crate) fn put(
         &mut self,
         id: &str,
@@ -144,7 +145,7 @@ impl Model {
         secret.write(token, &value, labels.unwrap_or(&[CURRENT]), now)
     }
 
-    /// UpdateSecret.
+    /// Models UpdateSecret.
     pub(crate) fn update(
         &mut self,
         id: &str,
@@ -168,7 +169,7 @@ impl Model {
         Ok(written.map(|(id, _)| id))
     }
 
-    /// UpdateSecretVersionStage.
+    /// Models UpdateSecretVersionStage.
     pub(crate) fn update_stage(
         &mut self,
         id: &str,
@@ -227,7 +228,7 @@ impl Model {
         Ok(())
     }
 
-    /// DeleteSecret. Answers the end of the window; `None` for a secret that was not there.
+    /// Models DeleteSecret. Returns the end of the recovery window, or `None` if the secret did not exist.
     pub(crate) fn delete(
         &mut self,
         id: &str,
@@ -266,7 +267,8 @@ impl Model {
         Ok(Some(end))
     }
 
-    /// Removes the secrets whose windows have ended. The product does so at the latest when the secret is asked for.
+    /// Removes secrets whose recovery window has elapsed. The service does this no later than the next request for the
+    /// secret.
     pub(crate) fn purge(&mut self, now: u64) {
         let (gone, kept) =
             self.secrets.drain(..).partition::<Vec<_>, _>(|secret| secret.deletion.is_some_and(|(_, end)| end <= now));
@@ -274,7 +276,7 @@ impl Model {
         self.purged.extend(gone.into_iter().map(|secret| secret.arn));
     }
 
-    /// RestoreSecret.
+    /// Models RestoreSecret.
     pub(crate) fn restore(&mut self, id: &str) -> Result<(), Refusal> {
         name_must_be_one(id)?;
         let Some(at) = self.resolve(id) else { return not_found() };
@@ -284,7 +286,7 @@ impl Model {
         Ok(())
     }
 
-    /// TagResource.
+    /// Models TagResource.
     pub(crate) fn tag(&mut self, id: &str, tags: &[(String, String)]) -> Result<(), Refusal> {
         name_must_be_one(id)?;
         let secret = self.live(id)?;
@@ -305,7 +307,7 @@ impl Model {
         Ok(())
     }
 
-    /// UntagResource.
+    /// Models UntagResource.
     pub(crate) fn untag(&mut self, id: &str, keys: &[String]) -> Result<(), Refusal> {
         name_must_be_one(id)?;
         let secret = self.live(id)?;
@@ -317,7 +319,7 @@ impl Model {
         Ok(())
     }
 
-    /// GetSecretValue. A read that succeeds leaves its day.
+    /// Models GetSecretValue. A successful read updates the last accessed date.
     pub(crate) fn get(
         &mut self,
         id: &str,
@@ -347,7 +349,7 @@ impl Model {
         Ok(found.clone())
     }
 
-    /// DescribeSecret: the secret, and its labelled versions.
+    /// Models DescribeSecret. Returns the secret and its labelled versions.
     pub(crate) fn describe(&self, id: &str) -> Result<(&Secret, BTreeMap<String, BTreeSet<String>>), Refusal> {
         name_must_be_one(id)?;
         let Some(at) = self.resolve(id) else { return not_found() };
@@ -356,7 +358,7 @@ impl Model {
         Ok((secret, labelled.map(|version| (version.id.clone(), version.labels.clone())).collect()))
     }
 
-    /// ListSecretVersionIds.
+    /// Models ListSecretVersionIds.
     pub(crate) fn versions(&self, id: &str, include_deprecated: bool) -> Result<Vec<&Version>, Refusal> {
         let (secret, _) = self.describe(id)?;
         Ok(secret.versions.iter().filter(|version| include_deprecated || !version.labels.is_empty()).collect())
@@ -388,7 +390,7 @@ impl Model {
 }
 
 impl Secret {
-    /// A value under a token: nothing new, a refusal, or a new version.
+    /// Writes a value under a token. The result is an idempotent retry, an error or a new version.
     fn write(&mut self, token: &str, value: &Value, labels: &[&str], now: u64) -> Result<Written, Refusal> {
         if let Some(version) = self.versions.iter().find(|version| version.id == token) {
             return match version.value == *value {
@@ -420,7 +422,7 @@ impl Secret {
         }
         while next.versions.len() > VERSIONS_OF_A_SECRET {
             let old = |version: &Version| version.labels.is_empty() && now - version.created > DAY_MS;
-            // The new version is not old, so a place that is found is another's.
+            // The new version is not old, so it is never the one evicted.
             let Some(at) = next.versions.iter().position(old) else {
                 return refused_somehow("LimitExceededException");
             };
@@ -449,7 +451,7 @@ impl Secret {
         self.versions.iter().find(|version| version.labels.contains(label)).map(|version| version.id.clone())
     }
 
-    /// Labels beside AWS's own.
+    /// Counts the labels other than AWS's built-in ones.
     fn labels(&self) -> usize {
         let labels = self.versions.iter().flat_map(|version| &version.labels);
         labels.filter(|label| ![CURRENT, PREVIOUS, PENDING].contains(&label.as_str())).count()

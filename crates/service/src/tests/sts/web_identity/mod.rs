@@ -1,4 +1,4 @@
-//! Sessions for the tokens of identity providers: clusters of Kubernetes that have one issuer.
+//! Tests of web identity sessions, using Kubernetes clusters that share an issuer.
 
 mod claims;
 mod lint;
@@ -18,12 +18,12 @@ use crate::sts::messages::AssumeRoleWithWebIdentityInput;
 use crate::tests::support::principals::{People, id};
 use crate::tests::support::world::{START, caller, certificate, text};
 
-/// The issuer that kubeadm gives to every cluster.
+/// The default issuer of every kubeadm cluster.
 const ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
 const AUDIENCE: &str = "sts.amazonaws.com";
 const SUBJECT: &str = "system:serviceaccount:shop:billing";
 
-/// A cluster of Kubernetes with its key, whose id is its name.
+/// A Kubernetes cluster and its signing key. The key ID is the cluster's name.
 struct Cluster(&'static str, Ed25519KeyPair);
 
 impl Cluster {
@@ -50,7 +50,7 @@ impl Cluster {
     }
 }
 
-/// Makes the keys of a cluster known under a URL.
+/// Registers a cluster's keys as an identity provider at `url`.
 async fn provide(people: &People, cluster: &Cluster, url: &str) -> Result<(), ApiError> {
     let provider = CreateOpenIDConnectProviderInput {
         url: text(url),
@@ -62,7 +62,7 @@ async fn provide(people: &People, cluster: &Cluster, url: &str) -> Result<(), Ap
     people.world.write::<CreateOpenIDConnectProvider>(provider).await.map(drop)
 }
 
-/// A role for the service account as these providers know it.
+/// Creates a role that trusts the service account through these providers.
 fn role(people: &People, name: &str, providers: &[&str]) {
     let allow = |provider: &&str| {
         json!({
@@ -103,7 +103,7 @@ async fn no_cluster_takes_the_place_of_another_with_the_same_issuer() {
     provide(&people, &west, ISSUER).await.unwrap();
     assert_eq!(provide(&people, &east, ISSUER).await.unwrap_err().code, ErrorCode::EntityAlreadyExists);
     provide(&people, &east, "https://east.example").await.unwrap();
-    // One that gives the keys of another cluster as its own.
+    // This provider claims another cluster's keys as its own.
     provide(&people, &west, "https://a.example").await.unwrap();
     let default = "kubernetes.default.svc.cluster.local";
     role(&people, "western", &[default]);
