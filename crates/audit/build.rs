@@ -1,6 +1,6 @@
 //! Compiles the protobuf schema of audit records, without `protoc`.
 
-#![allow(clippy::print_stdout, reason = "cargo reads what a build script prints")]
+#![allow(clippy::print_stdout, reason = "cargo reads a build script's stdout")]
 
 use std::path::Path;
 

@@ -24,7 +24,7 @@ fn main() {
     let version = variable("CARGO_PKG_VERSION");
     match commit.map(|commit| commit.chars().take(SHOWN).collect::<String>()) {
         Some(commit) => {
-            assert!(commit.chars().all(|c| c.is_ascii_alphanumeric()), "{COMMIT}: letters and digits");
+            assert!(commit.chars().all(|c| c.is_ascii_alphanumeric()), "{COMMIT} must contain only letters and digits");
             println!("cargo::rustc-env=CONCLAVE_VERSION={version}+{commit}");
         }
         None => println!("cargo::rustc-env=CONCLAVE_VERSION={version}"),

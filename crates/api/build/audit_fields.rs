@@ -279,7 +279,7 @@ impl Generator {
     pub(crate) fn recorded(&mut self) -> Result<(), Box<dyn Error>> {
         let hidden: Vec<String> = SECRET.iter().chain(UNPRINTED).map(|name| in_aws_words(name)).collect();
         if let Some(name) = RECORDED.iter().find(|name| hidden.iter().any(|hidden| hidden == *name)) {
-            return Err(format!("{name} may not stand in records").into());
+            return Err(format!("{name} is sensitive and must not appear in audit records").into());
         }
         let mut sorted: Vec<(&str, String)> = RECORDED.iter().map(|name| (*name, with_small_letter(name))).collect();
         sorted.sort_unstable();

@@ -96,7 +96,11 @@ impl Generator {
         let members = self.members(module, message)?;
         if let Some((module, known)) = self.structures.get(&type_name) {
             let is_same = *known == members;
-            return if is_same { Ok(*module) } else { Err(format!("two structures are called {type_name}").into()) };
+            return if is_same {
+                Ok(*module)
+            } else {
+                Err(format!("two different messages map to the input type {type_name}").into())
+            };
         }
         let doc = self.comment(message.parent_file().name(), message.path()).replace('\n', " ");
         let doc = if doc.is_empty() { format!("{} as it came.", message.name()) } else { doc };
@@ -131,7 +135,7 @@ impl Generator {
             Kind::Double if inner.is_list() => member("Vec<f64>", "Numbers"),
             Kind::Double => member("f64", "Number"),
             Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 => member("i64", "Whole"),
-            _ => Err(format!("{}: no request has a member of this type yet", field.full_name()).into()),
+            _ => Err(format!("{}: this field type is not supported in requests yet", field.full_name()).into()),
         }
     }
 

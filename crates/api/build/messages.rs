@@ -48,7 +48,11 @@ impl Generator {
 fn names(declared: &EnumDescriptor) -> Vec<String> {
     let values: Vec<_> = declared.values().collect();
     let numbers = values.iter().map(|value| usize::try_from(value.number()).ok());
-    assert!(numbers.eq((0..values.len()).map(Some)), "{}: numbers are missing", declared.full_name());
+    assert!(
+        numbers.eq((0..values.len()).map(Some)),
+        "{}: enum values must be numbered consecutively from 0",
+        declared.full_name()
+    );
     let prefix = values[0].name().trim_end_matches("UNSPECIFIED");
     values
         .iter()

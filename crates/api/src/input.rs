@@ -22,7 +22,7 @@ pub trait RequestInput: Input + Default {
 }
 
 /// A mutable reference to a field of an input.
-#[expect(missing_debug_implementations, reason = "some members are secret")]
+#[expect(missing_debug_implementations, reason = "some fields are secret")]
 pub enum Slot<'a> {
     Text(&'a mut Option<String>),
     /// A secret string or secret bytes.

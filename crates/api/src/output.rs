@@ -75,7 +75,7 @@ pub trait Pairs {
 pub type TellEntry<T> = fn(&T, &mut dyn FnMut(Value<'_>));
 
 /// A list whose entries are encoded by a custom function.
-#[expect(missing_debug_implementations, reason = "it lives for one statement")]
+#[expect(missing_debug_implementations, reason = "only used as a temporary")]
 pub struct Entries<'a, T>(pub &'a [T], pub TellEntry<T>);
 
 impl<T> List for Entries<'_, T> {

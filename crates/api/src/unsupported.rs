@@ -61,7 +61,7 @@ const NO_PASSWORD_POLICY: NoneThere =
     NoneThere::NoSuchEntity { member: None, text: "The Password Policy with domain name {} cannot be found." };
 
 const TRAIL_STAYS: NoneThere = NoneThere::Unsupported(
-    "The audit trail cannot be switched off or changed. Places that it is sent to stand in the server's configuration.",
+    "The audit trail cannot be disabled or changed. Its destinations are set in the server configuration.",
 );
 
 /// All stub operations, grouped by entity type.

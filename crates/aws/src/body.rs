@@ -20,7 +20,7 @@ const FIRST_BYTES: usize = 16 << 10;
 pub(crate) async fn read(body: Body, held: &Held) -> Result<Zeroizing<Vec<u8>>, ApiError> {
     match timeout(limits::BODY_TIMEOUT, collect(body, held)).await {
         Ok(result) => result,
-        Err(_) => Err(ApiError::new(ErrorCode::RequestTimeout, "The request body did not come in time.")),
+        Err(_) => Err(ApiError::new(ErrorCode::RequestTimeout, "Timed out waiting for the request body.")),
     }
 }
 
@@ -31,7 +31,7 @@ async fn collect(mut body: Body, held: &Held) -> Result<Zeroizing<Vec<u8>>, ApiE
     }
     let mut whole = Zeroizing::new(Vec::with_capacity(announced.min(FIRST_BYTES)));
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| ApiError::new(ErrorCode::Serialization, "The request body broke off."))?;
+        let frame = frame.map_err(|_| ApiError::new(ErrorCode::Serialization, "The request body was interrupted."))?;
         let Ok(data) = frame.into_data() else { continue };
         if whole.len() + data.len() > limits::REQUEST_BODY_BYTES {
             drop(whole);

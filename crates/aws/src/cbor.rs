@@ -36,7 +36,7 @@ pub(crate) fn read(mut body: &[u8], message: &Message, input: &mut dyn Input) ->
     let item = item.filter(|_| body.is_empty());
     let item = item.ok_or_else(|| ApiError::new(ErrorCode::Serialization, "The request body is not valid CBOR."))?;
     structure(item, message, input).ok_or_else(|| {
-        let text = "The request body has a member that comes twice or is not of the type that the API defines.";
+        let text = "The request body has a duplicate field or a field of the wrong type.";
         ApiError::new(ErrorCode::Serialization, text)
     })
 }

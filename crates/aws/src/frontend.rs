@@ -130,7 +130,7 @@ impl Asked {
             Self::In(Form::Query) => query.as_bytes(),
             Self::In(Form::Body) if query.is_empty() => body,
             Self::In(Form::Body) => {
-                let text = "A request that has its parameters in its body has none in its query.";
+                let text = "A request with parameters in its body must not have a query string.";
                 return Err(ApiError::new(ErrorCode::Serialization, text));
             }
         };
@@ -191,7 +191,7 @@ impl<A: UseCases> Front<A> {
         };
         *known = Some(operation);
         if operation.is_unsigned() && input.len() > limits::UNPROVED_BODY_BYTES {
-            let text = format!("A request without a signature has at most {} bytes.", limits::UNPROVED_BODY_BYTES);
+            let text = format!("An unsigned request must not be larger than {} bytes.", limits::UNPROVED_BODY_BYTES);
             return Err(ApiError::new(ErrorCode::RequestTooLarge, text));
         }
         let (credential, region) = match operation.is_unsigned() {

@@ -54,14 +54,14 @@ pub(crate) fn verify(head: &http::request::Parts, body: &[u8]) {
     // hash.
     assert_eq!(canonical_lines(&received, &names), names.len() + 6, "{head:?}");
 
-    let regions = [Region::parse("us-east-1").expect("a region")];
+    let regions = [Region::parse("us-east-1").expect("the region is valid")];
     let expected = Expected { service: "secretsmanager", regions: &regions, now: NOW };
     let refused = match SignedRequest::parse(&received, &expected, &Arc::new(SigningKeys::new())) {
         Ok(signed) => {
-            let unknown = signed.verify(None).expect_err("an unknown key is refused");
+            let unknown = signed.verify(None).expect_err("an unknown key must be rejected");
             assert_eq!(unknown.code, ErrorCode::UnrecognizedClient);
             let other = signed.verify(Some((b"a secret that has signed nothing", 1)));
-            Some(other.expect_err("nobody knows the secret"))
+            Some(other.expect_err("the wrong secret must be rejected"))
         }
         Err(error) => Some(error),
     };

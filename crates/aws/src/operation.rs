@@ -116,7 +116,7 @@ impl Operation {
             };
         }
         if method != Method::POST || !is_root(uri) {
-            return unknown("Every operation is a POST to the path /.");
+            return unknown("Requests must be a POST to the path /.");
         }
         let target = target(headers);
         // Other services have other media types, so this comes first.
@@ -125,13 +125,13 @@ impl Operation {
         }
         if target.is_some_and(|(service, _)| service == AwsService::CloudWatch) {
             if !media_type_is(headers, MEDIA_TYPE_10) {
-                return unknown("The Content-Type of a request to CloudWatch is application/x-amz-json-1.0.");
+                return unknown("The Content-Type of a request to CloudWatch must be application/x-amz-json-1.0.");
             }
         } else if !media_type_is(headers, MEDIA_TYPE) {
-            return unknown("The Content-Type of a request is application/x-amz-json-1.1.");
+            return unknown("The Content-Type of a request must be application/x-amz-json-1.1.");
         }
         if headers.get_all("x-amz-target").iter().count() != 1 {
-            return unknown("The request names no operation: it needs one X-Amz-Target header.");
+            return unknown("The request names no operation: it needs exactly one X-Amz-Target header.");
         }
         target.and_then(|(service, name)| Self::named(service, name)).ok_or_else(|| unsupported::of_target(target))
     }

@@ -18,10 +18,10 @@ const OTHER_SERVICE: &str = "Conclave implements only Secrets Manager, KMS, IAM,
 pub(crate) fn of_target(target: Option<(AwsService, &str)>) -> ApiError {
     let message = match target {
         Some((service, name)) => {
-            let name = if may_quote(name) { name } else { "of that name" };
+            let name = if may_quote(name) { name } else { "with that name" };
             format!("Conclave has no operation {name} in {}.{}", service.signing_name(), reason(service, name))
         }
-        None => format!("The X-Amz-Target header names no operation of Conclave. {OTHER_SERVICE}"),
+        None => format!("The X-Amz-Target header does not name a Conclave operation. {OTHER_SERVICE}"),
     };
     ApiError::new(ErrorCode::UnknownOperation, message)
 }

@@ -59,7 +59,7 @@ impl Place {
         match self {
             Self::Directory(root) => {
                 let (root, name, bytes) = (root.clone(), name.to_owned(), bytes.clone());
-                let failed = PlaceError::file("write into", &root.join(DIRECTORY));
+                let failed = PlaceError::file("write to", &root.join(DIRECTORY));
                 blocking(move || write(&root, &name, &bytes).map_err(failed)).await?;
             }
             Self::Bucket(bucket) => bucket.put_file(&format!("{DIRECTORY}/{name}"), bytes.clone()).await?,
@@ -136,7 +136,7 @@ fn remove_abandoned(dir: &Path) -> io::Result<()> {
         if entry.file_name().to_string_lossy().ends_with(PART) {
             let is_abandoned = entry.metadata()?.modified()?.elapsed().is_ok_and(|age| age > ABANDONED_AFTER);
             if is_abandoned && let Err(error) = fs::remove_file(entry.path()) {
-                tracing::warn!(file = %entry.path().display(), %error, "an unfinished audit file cannot be removed");
+                tracing::warn!(file = %entry.path().display(), %error, "cannot remove a partial audit file");
             }
         }
     }

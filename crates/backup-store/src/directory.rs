@@ -68,7 +68,7 @@ pub(crate) async fn put(
         let (directory, name) = (directory.clone(), name.clone());
         move || {
             remove_leftovers(&directory);
-            create(&directory, &name).map_err(PlaceError::file("write into", &directory))
+            create(&directory, &name).map_err(PlaceError::file("write to", &directory))
         }
     })
     .await?;
@@ -108,7 +108,7 @@ fn create(directory: &Path, name: &str) -> io::Result<(Part, File)> {
         // Another writer may have removed it as a leftover before it was locked.
         if part.0.try_exists()? {
             if let Err(error) = inherit_owner(&file, directory, name) {
-                tracing::debug!(%error, "the backup stays owned by its writer");
+                tracing::debug!(%error, "cannot change the owner of the backup file");
             }
             return Ok((part, file));
         }

@@ -14,7 +14,7 @@ use crate::file_name::BackupName;
 #[derive(Debug, thiserror::Error)]
 pub enum PlaceError {
     /// The address is neither a directory nor a valid bucket URL.
-    #[error("{0:?} is no place for backups: a directory, or s3://bucket/prefix")]
+    #[error("{0:?} is not a valid backup destination: expected a directory or s3://bucket/prefix")]
     Address(String),
     /// A file system operation failed.
     #[error("cannot {what} {}", .path.display())]
@@ -41,7 +41,7 @@ pub enum PlaceError {
     #[error("the store at {0} is too slow: a backup needs a link of about 250 kbit/s")]
     TooSlow(String),
     /// The store returned an error.
-    #[error("the store answers {status}{why}")]
+    #[error("the store returned {status}{why}")]
     Refused {
         status: StatusCode,
         /// The S3 error code; empty if the response has none.
@@ -75,10 +75,10 @@ pub enum PlaceError {
     #[error(transparent)]
     Backup(#[from] BackupError),
     /// The full backup that an incremental backup depends on cannot be opened.
-    #[error("the backup is an increment, and needs {0} beside it")]
+    #[error("the backup is incremental and requires {0} in the same destination")]
     WithoutFull(BackupName, #[source] Box<Self>),
     /// The data read back differs from the data written.
-    #[error("the place gives another file back than it was given")]
+    #[error("the file read back from the destination differs from what was written")]
     Differs,
 }
 

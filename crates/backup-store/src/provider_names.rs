@@ -44,7 +44,7 @@ pub fn opens_with(keyring: &Keyring) -> String {
 /// Returns the error message for a provider that is not in a backup's keyring.
 pub fn does_not_open(provider: &ProviderName, backup: &BackupHeader) -> String {
     let (provider, day, right) = (short(provider), date(backup.at), opens_with(&backup.keyring));
-    format!("{provider} does not open this backup of {day}. It opens with {right}")
+    format!("{provider} cannot decrypt this backup from {day}. It requires {right}")
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ impl Place {
         }
         if let Some((oldest, error)) = refusals.first() {
             let refused = refusals.len();
-            tracing::warn!(%oldest, error, refused, "outdated backups stay: they are locked, or deletion is denied");
+            tracing::warn!(%oldest, error, refused, "cannot delete outdated backups: they are locked, or deletion is denied");
         }
         Ok(())
     }

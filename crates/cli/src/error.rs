@@ -47,7 +47,9 @@ impl Credential {
     /// Returns the hint to show when the cluster does not recognize this credential.
     const fn hint(self) -> &'static str {
         match self {
-            Self::Certificate => "the cluster does not recognize the caller of the client certificate (CONCLAVE_CERT)",
+            Self::Certificate => {
+                "the client certificate (CONCLAVE_CERT) is not bound to a principal that the cluster recognizes"
+            }
             Self::AccessKey => {
                 "the access key (AWS_ACCESS_KEY_ID, or the profile) was deleted, is inactive or belongs to another cluster"
             }
@@ -55,7 +57,8 @@ impl Credential {
                 "the temporary credentials (AWS_SESSION_TOKEN, or the profile) were revoked or belong to another cluster"
             }
             Self::LoginSession => {
-                "the session of `conclave login` was revoked: `conclave login` begins another, `conclave logout` forgets it"
+                "the login session was revoked: run `conclave login` to start a new one, or `conclave logout` to \
+                 discard it"
             }
         }
     }
@@ -93,40 +96,42 @@ fn is_closed_output(error: &anyhow::Error) -> bool {
 
 /// Returns a hint for a TLS or server error. Their messages cannot refer to the CLI's settings or commands.
 fn hint(text: &str, credential: Credential) -> Option<&'static str> {
-    const OTHER_CA: &str = "the authority in CONCLAVE_CA (--ca) is not that of this cluster: source the cluster's `env` \
-                            again, or `conclave login --cluster NAME` where the cluster is remembered";
-    const OTHER_CERTIFICATE: &str = "the certificate in CONCLAVE_CERT (--cert) is not of this cluster: source the cluster's \
-                                     `env` again, or `conclave login --cluster NAME` where the cluster is remembered";
-    const PEER_PORT: &str = "what answers there has no certificate for clients: CONCLAVE_ENDPOINTS (--endpoints) names the \
-                             ports for clients, 7400 unless you chose another, not those for the other nodes; or \
-                             CONCLAVE_CA (--ca) is not of this cluster";
+    const OTHER_CA: &str = "the CA in CONCLAVE_CA (--ca) does not belong to this cluster: source the cluster's `env` file again, or \
+         run `conclave login --cluster NAME` for a saved cluster";
+    const OTHER_CERTIFICATE: &str = "the certificate in CONCLAVE_CERT (--cert) is not trusted by this cluster: source the cluster's `env` file \
+         again, or run `conclave login --cluster NAME` for a saved cluster";
+    const PEER_PORT: &str = "the server's certificate is not trusted: check that CONCLAVE_ENDPOINTS (--endpoints) lists client ports \
+         (7400 by default) rather than peer ports, and that CONCLAVE_CA (--ca) belongs to this cluster";
     const HINTS: [(&str, &str); 13] = [
-        (NODE_IS_SEALED, "`conclave operator seal-status` says why, and `conclave operator unseal` opens all nodes"),
+        (NODE_IS_SEALED, "`conclave operator seal-status` shows why, and `conclave operator unseal` unseals all nodes"),
         (
             "finds no leader that a quorum follows",
-            "`conclave cluster status` shows the nodes that do not answer or are sealed: start or unseal them",
+            "run `conclave cluster status` to find unreachable or sealed nodes, then start or unseal them",
         ),
-        ("There is no quota of that name.", "`conclave cluster quotas` shows the names, with what each counts"),
+        ("There is no quota of that name.", "`conclave cluster quotas` lists the quota names and descriptions"),
         (
             "The request signature we calculated does not match",
-            "the secret access key (AWS_SECRET_ACCESS_KEY, or the profile) is not that of the access key",
+            "the secret access key (AWS_SECRET_ACCESS_KEY, or the profile) does not match the access key ID",
         ),
         (
             "Credential should be scoped to a valid region",
-            "the cluster does not serve this region: choose another by --region or AWS_REGION",
+            "the cluster does not serve this region: choose another with --region or AWS_REGION",
         ),
         (
             "Provider with the same url already exists.",
-            "for another cluster of Kubernetes with the same issuer choose a URL of its own: `--url https://NAME \
+            "to add another Kubernetes cluster with the same issuer, give it a unique URL: `--url https://NAME \
              --token-issuer ISSUER`",
         ),
-        ("and the connection has none", "an access key in the place of a certificate needs nodes of a newer release"),
+        (
+            "and the connection has none",
+            "authenticating with an access key instead of a certificate requires nodes on a newer release",
+        ),
         ("invalid peer certificate: BadSignature", OTHER_CA),
         ("invalid peer certificate: UnknownIssuer", PEER_PORT),
         ("received fatal alert: DecryptError", OTHER_CERTIFICATE),
         ("received fatal alert: UnknownCA", OTHER_CERTIFICATE),
         ("received fatal alert: BadCertificate", OTHER_CERTIFICATE),
-        ("received fatal alert: CertificateExpired", "the client certificate has ended: issue a new one"),
+        ("received fatal alert: CertificateExpired", "the client certificate has expired: issue a new one"),
     ];
     if text.contains(UNKNOWN_CREDENTIAL) {
         return Some(credential.hint());

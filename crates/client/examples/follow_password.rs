@@ -96,11 +96,11 @@ impl Pool {
 /// Builds the connection settings from the secret's JSON fields. `port` may be a number or a string.
 fn config(secret: &Secret) -> Result<Config, Failure> {
     let members: Value = serde_json::from_slice(secret.value.expose_bytes())?;
-    let text = |name: &str| members[name].as_str().ok_or_else(|| format!("the secret has no {name}"));
+    let text = |name: &str| members[name].as_str().ok_or_else(|| format!("the secret has no {name} field"));
     let port: u16 = match &members["port"] {
         Value::Null => 5432,
         Value::String(port) => port.parse()?,
-        port => port.as_u64().ok_or("the port is no number")?.try_into()?,
+        port => port.as_u64().ok_or("the port is not a number")?.try_into()?,
     };
     let mut config = Config::new();
     config.host(text("host")?).port(port).user(text("username")?).password(text("password")?);

@@ -1,6 +1,6 @@
 //! Prints a secret: `cargo run -p client --example get_secret -- NAME`, with the environment that `conclave dev`
 //! writes.
-#![expect(clippy::print_stdout, reason = "it is what the example is for")]
+#![expect(clippy::print_stdout, reason = "the example prints the secret")]
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -93,7 +93,7 @@ impl Client {
         let cluster = &self.cluster;
         let held = cluster.prove(None, Instant::now() + OPENING).await?;
         let first = cluster.endpoints.preferred();
-        let mut failed = Error::Incomplete("node to ask");
+        let mut failed = Error::Incomplete("available endpoint");
         let mut best = BestFailure::default();
         for position in first..first + cluster.endpoints.count() {
             let endpoint = cluster.endpoints.at(position);
@@ -127,5 +127,5 @@ async fn begin(link: Link, request: Request<Bytes>, endpoint: &str) -> Result<Ba
 
 fn decoded(message: Bytes) -> Result<pb::CreateBackupResponse, Status> {
     let message = pb::CreateBackupResponse::decode(message);
-    message.map_err(|error| Status::data_loss(format!("The message cannot be decoded: {error}")))
+    message.map_err(|error| Status::data_loss(format!("Cannot decode the message: {error}")))
 }

@@ -39,10 +39,10 @@ pub enum ConfigError {
     #[error("the environment variable {0} is not set")]
     NotSet(&'static str),
     /// An environment variable is not valid UTF-8.
-    #[error("the environment variable {0} is not UTF-8")]
+    #[error("the environment variable {0} is not valid UTF-8")]
     NotUtf8(&'static str),
     /// A file named by an environment variable cannot be read.
-    #[error("the file {path} that {variable} names cannot be read")]
+    #[error("cannot read {path}, the file named by {variable}")]
     File {
         /// The name of the environment variable.
         variable: &'static str,
@@ -53,7 +53,7 @@ pub enum ConfigError {
         source: io::Error,
     },
     /// A file passed to the builder cannot be read.
-    #[error("the file {path} cannot be read")]
+    #[error("cannot read the file {path}")]
     Unreadable {
         /// The path of the file.
         path: PathBuf,
@@ -62,7 +62,7 @@ pub enum ConfigError {
         source: io::Error,
     },
     /// There are no endpoints, or too many.
-    #[error("a client needs 1 to {MOST_ENDPOINTS} endpoints, and {0} were given")]
+    #[error("a client needs 1 to {MOST_ENDPOINTS} endpoints, but {0} were given")]
     Endpoints(usize),
     /// An endpoint is not of the form `host:port`.
     #[error("the endpoint {0:?} is not host:port")]
@@ -71,10 +71,10 @@ pub enum ConfigError {
     #[error("a client needs {0}")]
     Missing(&'static str),
     /// An input is empty or not PEM.
-    #[error("the {0} is not PEM, or holds nothing")]
+    #[error("the {0} is empty or not PEM")]
     Pem(&'static str),
     /// A file is empty or not PEM.
-    #[error("the {what} in {path} is not PEM, or holds nothing")]
+    #[error("the {what} in {path} is empty or not PEM")]
     PemFile {
         /// The expected content.
         what: &'static str,
@@ -121,7 +121,7 @@ pub enum ConfigError {
     #[error("the client certificate and its private key cannot be used")]
     Identity(#[source] rustls::Error),
     /// The private key file does not match the certificate file.
-    #[error("the private key in {key} is not that of the client certificate in {certificate}, which ends on {ends}")]
+    #[error("the private key in {key} does not match the client certificate in {certificate}, which expires on {ends}")]
     KeyOfAnother {
         /// The path of the certificate.
         certificate: PathBuf,
@@ -131,23 +131,25 @@ pub enum ConfigError {
         key: PathBuf,
     },
     /// The session token is malformed.
-    #[error("the token of the session has characters that no token has")]
+    #[error("the session token contains invalid characters")]
     SessionToken,
     /// A session token was passed to a client that signs requests with an access key.
-    #[error("a client with an access key takes no token: give the credentials of the session to `Builder::access_key`")]
+    #[error(
+        "a client with an access key cannot use a session token alone: pass the session's credentials to \
+         `Builder::access_key`"
+    )]
     SessionOfAccessKey,
     /// An automatically renewed session was requested with a single-use MFA code.
     #[error(
-        "a session with a code of an MFA device cannot renew itself: begin it with `Client::sessions`, and use `in_session`"
+        "a session that uses an MFA code cannot be renewed automatically: create it with `Client::sessions`, then \
+         use `in_session`"
     )]
     OneTimeCode,
     /// The access key ID, secret access key or session token is malformed.
-    #[error(
-        "the access key is none: its id, its secret or the token of its session is empty or has characters that none has"
-    )]
+    #[error("invalid access key: the key ID, secret or session token is empty or contains invalid characters")]
     AccessKey,
     /// The region name is invalid.
-    #[error("{0:?} is not a region")]
+    #[error("{0:?} is not a valid region")]
     Region(String),
 }
 

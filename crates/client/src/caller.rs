@@ -132,7 +132,7 @@ impl Renewal {
             let renewal = self.clone();
             tokio::spawn(async move {
                 if let Err(error) = renewal.begin().await {
-                    tracing::warn!(%error, "a session cannot be renewed yet, the old one goes on");
+                    tracing::warn!(%error, "cannot renew the session; continuing with the current one");
                 }
                 drop(turn);
             });

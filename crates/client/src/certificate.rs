@@ -36,7 +36,7 @@ impl Leaf {
     pub(crate) fn fault(&self, now: Timestamp) -> Option<String> {
         let Self { begins, ends, .. } = self;
         if *ends < now {
-            return Some(format!("{self} ended on {ends}"));
+            return Some(format!("{self} expired on {ends}"));
         }
         if *begins > now {
             return Some(format!("{self} is not valid before {begins}"));
@@ -46,8 +46,8 @@ impl Leaf {
             0 => "no URI".to_owned(),
             several => format!("{several} URIs"),
         };
-        let needed = "and it needs exactly one, which names the caller";
-        Some(format!("{self}, which ends on {ends}, has {found} among its subject alternative names, {needed}"))
+        let needed = "but needs exactly one, which identifies the caller";
+        Some(format!("{self}, which expires on {ends}, has {found} among its subject alternative names, {needed}"))
     }
 
     pub(crate) const fn ends(&self) -> Timestamp {

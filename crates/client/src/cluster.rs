@@ -404,7 +404,7 @@ fn upgrade(answer: pb::UpgradeStatusResponse) -> Result<UpgradeStatus, Error> {
 
 fn node_levels(node: pb::NodeLevels) -> Result<NodeLevels, Error> {
     use pb::node_levels::Result as Wire;
-    let result = match node.result.ok_or(Error::Incomplete("result of a node"))? {
+    let result = match node.result.ok_or(Error::Incomplete("node result"))? {
         Wire::Levels(pb::KnownLevels { version, oldest, newest, in_files }) => {
             Ok(KnownLevels { version, oldest, newest, in_files })
         }
@@ -420,7 +420,7 @@ fn quota(quota: pb::Quota) -> Quota {
 
 fn node_remains(node: pb::NodeRemains) -> Result<NodeRemains, Error> {
     use pb::node_remains::Result as Wire;
-    let result = match node.result.ok_or(Error::Incomplete("result of a node"))? {
+    let result = match node.result.ok_or(Error::Incomplete("node result"))? {
         Wire::Remains(pb::KeyRemains { log, checkpoints, snapshot, set_aside }) => {
             Ok(KeyRemains { log, checkpoints, snapshot, set_aside })
         }
@@ -446,7 +446,7 @@ fn node_status(node: pb::NodeStatus) -> NodeStatus {
 
 fn node_checkpoint(node: pb::NodeCheckpoint) -> Result<NodeCheckpoint, Error> {
     use pb::node_checkpoint::Result as Wire;
-    let result = match node.result.ok_or(Error::Incomplete("result of a node"))? {
+    let result = match node.result.ok_or(Error::Incomplete("node result"))? {
         Wire::Checkpoint(checkpoint) => Ok(checkpoint),
         Wire::Error(error) => Err(error),
     };
@@ -468,7 +468,7 @@ fn node_trail(node: pb::NodeTrail) -> NodeTrail {
 
 fn node_digest(node: pb::NodeDigest) -> Result<NodeDigest, Error> {
     use pb::node_digest::Result as Wire;
-    let result = match node.result.ok_or(Error::Incomplete("result of a node"))? {
+    let result = match node.result.ok_or(Error::Incomplete("node result"))? {
         Wire::State(state) => Ok((state.applied, state.digest)),
         Wire::Error(error) => Err(error),
     };

@@ -87,7 +87,7 @@ async fn connect(
     socket.set_nodelay(true)?;
     let stream = identity.connector.connect(name, socket).await?;
     if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| HTTP_2.contains(&protocol)) {
-        return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not speak HTTP/2").into());
+        return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not support HTTP/2").into());
     }
     greet(stream).await.map_err(|refusal| match identity.fault() {
         Some(fault) => NoConnection::Certificate(fault),

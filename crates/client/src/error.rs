@@ -15,19 +15,19 @@ pub enum Error {
     #[error("{0}")]
     Refused(Refusal),
     /// No endpoint served the request within the deadline or the retry limit. Nothing was changed.
-    #[error("no endpoint serves the request, and nothing was changed: {0}")]
+    #[error("no endpoint could serve the request, and nothing was changed: {0}")]
     Unavailable(AttemptError),
     /// A write may or may not have been applied. Check the resource, or retry with the same ClientRequestToken.
     #[error("the outcome of the write is unknown: it may have been applied: {0}")]
     OutcomeUnknown(AttemptError),
     /// A read timed out.
-    #[error("no answer within the deadline: {0}")]
+    #[error("no response within the deadline: {0}")]
     DeadlineExceeded(AttemptError),
     /// The response is missing a required field.
-    #[error("the answer has no {0}")]
+    #[error("the response has no {0}")]
     Incomplete(&'static str),
     /// No node has confirmed a cached value for longer than [`Cache::max_stale`](crate::Cache::max_stale).
-    #[error("the kept value is too old: no node has confirmed it for {} seconds", .0.as_secs())]
+    #[error("the cached value is too old: no node has confirmed it for {} seconds", .0.as_secs())]
     Stale(Duration),
 }
 
@@ -140,7 +140,7 @@ impl fmt::Display for Why {
         match self {
             Self::Answer(refusal) => write!(f, "{refusal}"),
             Self::Connection(what) | Self::Certificate(what) => f.write_str(what),
-            Self::NoAnswer => f.write_str("no answer in time"),
+            Self::NoAnswer => f.write_str("no response in time"),
         }
     }
 }

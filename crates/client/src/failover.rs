@@ -174,7 +174,7 @@ impl Cluster {
         let send = |link, request| unary(link, M::PATH, request);
         let (endpoint, answer) = self.attempts(repeat, limits, M::PATH, encoded, &send).await?;
         M::Response::decode(answer).map_err(|error| {
-            let status = Status::internal(format!("The answer cannot be decoded: {error}"));
+            let status = Status::internal(format!("Cannot decode the response: {error}"));
             ended(endpoint.failed(&status), repeat != Repeat::Read, Fate::of(&status))
         })
     }

@@ -40,7 +40,10 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S) -> i
         Some(unread) if !unread.is_empty() => {
             Ok(Greeted { stream, unwritten: PREFACE.len(), unread: Bytes::copy_from_slice(unread) })
         }
-        _ => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the connection at its beginning")),
+        _ => Err(io::Error::new(
+            io::ErrorKind::UnexpectedEof,
+            "the node closed the connection right after the handshake",
+        )),
     }
 }
 

@@ -182,11 +182,14 @@ impl Attendant {
             Some(Ok(WatchEvent::Synced)) => self.end_telling(),
             Some(Ok(WatchEvent::Progress)) => self.shelf.all().iter().for_each(|kept| kept.confirm()),
             Some(Ok(WatchEvent::Interrupted(error))) => {
-                tracing::warn!(endpoint = error.endpoint, "no node tells changes of secrets, kept values go on");
+                tracing::warn!(
+                    endpoint = error.endpoint,
+                    "cannot watch secrets on any node; still serving cached values"
+                );
             }
             Some(Err(error)) => {
                 // Log only the code, because the message may contain a secret's name.
-                tracing::warn!(code = ?error.code(), "secrets cannot be watched, kept values are asked for each minute");
+                tracing::warn!(code = ?error.code(), "cannot watch secrets; polling cached values every minute instead");
                 self.end_watch();
             }
             None => self.end_watch(),

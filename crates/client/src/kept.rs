@@ -16,7 +16,7 @@ use crate::secrets::{Secret, secret};
 use crate::watch::{SILENCE, WatchedSecret};
 
 const CURRENT: &str = "AWSCURRENT";
-const NOT_READABLE: &str = "The watch says that the value cannot be read any more.";
+const NOT_READABLE: &str = "The watch reported that the value is no longer readable.";
 /// Poll interval for a watched value. Polling is still needed, because the watch reports access to the current version
 /// but not the keys of other versions.
 const WATCHED_PAUSE: Duration = Duration::from_mins(5);

@@ -55,7 +55,7 @@ pub(crate) async fn streaming(link: Link, path: &'static str, request: Request<B
             Ok(Box::pin(answer.into_inner()))
         }
         Link::Test(cluster) if path == crate::watch::PATH => cluster.watch(request),
-        Link::Test(_) => Err(Status::unimplemented("this cluster is one of a test")),
+        Link::Test(_) => Err(Status::unimplemented("the test cluster does not support this method")),
     }
 }
 

@@ -155,9 +155,9 @@ macro_rules! pages {
 }
 
 pages! {
-    BatchGetSecretValue: "Secrets of a page, 1 to 20, with filters only; 20 if it is left out.";
-    ListSecrets: "Secrets of a page, 1 to 100; 100 if it is left out.";
-    ListSecretVersionIds: "Versions of a page, 1 to 100; 100 if it is left out.";
+    BatchGetSecretValue: "Sets the page size, from 1 to 20 (default 20). Only valid with filters.";
+    ListSecrets: "Sets the page size, from 1 to 100 (default 100).";
+    ListSecretVersionIds: "Sets the page size, from 1 to 100 (default 100).";
 }
 
 listings! {

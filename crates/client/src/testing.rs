@@ -266,7 +266,7 @@ impl TestCluster {
     pub(crate) fn watch(&self, request: Request<Bytes>) -> Result<Messages, Status> {
         self.lock().admit(&request)?;
         let request = pb::WatchSecretsRequest::decode(request.into_inner())
-            .map_err(|_| Status::invalid_argument("no request"))?;
+            .map_err(|_| Status::invalid_argument("malformed request"))?;
         let mut watcher = Watcher {
             cluster: self.clone(),
             changed: self.changed.subscribe(),
@@ -352,7 +352,7 @@ fn serve<M: Method + Default>(
     message: Bytes,
     serve: impl FnOnce(M) -> Result<M::Response, ErrorCode>,
 ) -> Result<Bytes, Status> {
-    let request = M::decode(message).map_err(|_| Status::invalid_argument("no request"))?;
+    let request = M::decode(message).map_err(|_| Status::invalid_argument("malformed request"))?;
     let answer = serve(request).map_err(|code| to_wire_error(&code.into(), "test"))?;
     Ok(Bytes::from(answer.encode_to_vec()))
 }

@@ -60,7 +60,7 @@ impl Pem {
     fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
         let blocks = pem::certificates(&self.text).map_err(|cause| self.malformed(cause))?;
         if let Some(cause) = pem::skipped_certificates(&self.text) {
-            tracing::warn!(file = ?self.file, %cause, "a part of the {} is ignored", self.name);
+            tracing::warn!(file = ?self.file, %cause, "ignoring part of the {}", self.name);
         }
         let decode = |block: &String| CertificateDer::from_pem_slice(block.as_bytes()).map_err(|_| self.is_not_pem());
         blocks.iter().map(decode).collect()
@@ -96,7 +96,7 @@ impl Pem {
 
 fn read(path: &Path, metadata: &fs::Metadata) -> io::Result<Zeroizing<Vec<u8>>> {
     if metadata.len() > PEM_FILE_BYTES {
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, "it is too large to be PEM"));
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the file is too large to be a PEM file"));
     }
     fs::read(path).map(Zeroizing::new)
 }
@@ -185,7 +185,7 @@ impl Identity {
     pub(crate) fn fault(&self) -> Option<String> {
         let fault = self.leaf.as_ref()?.fault(Timestamp::now())?;
         Some(match &self.unusable {
-            Some(unusable) => format!("{fault}, and its renewal cannot be used: {unusable}"),
+            Some(unusable) => format!("{fault}, and the renewed certificate cannot be used: {unusable}"),
             None => fault,
         })
     }
@@ -195,7 +195,7 @@ impl Identity {
             Ok(pems) if pems == *self.pems => self.unusable = None,
             Ok(pems) => match pems.configure() {
                 Ok(renewed) => {
-                    tracing::info!("the files of the client's TLS have changed, the next connections use them");
+                    tracing::info!("reloaded the client's TLS files; new connections will use them");
                     *self = renewed;
                 }
                 Err(error) => self.keep(&error),
@@ -211,7 +211,7 @@ impl Identity {
             None => error.to_string(),
         };
         if self.unusable.as_deref() != Some(text.as_str()) {
-            tracing::warn!(error = text, "changed files of the client's TLS cannot be used, the old ones stay in use");
+            tracing::warn!(error = text, "cannot reload the client's TLS files; keeping the previous ones");
             self.unusable = Some(text.into());
         }
     }

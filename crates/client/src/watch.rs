@@ -251,7 +251,7 @@ impl Follower {
         let Some(messages) = &mut self.messages else { return Err(Lost::Ended) };
         let message = timeout(SILENCE, messages.next()).await.map_err(|_| Lost::Silent)?.ok_or(Lost::Ended)?;
         pb::WatchSecretsResponse::decode(message.map_err(Lost::Status)?)
-            .map_err(|error| Lost::Status(Status::data_loss(format!("The message cannot be decoded: {error}"))))
+            .map_err(|error| Lost::Status(Status::data_loss(format!("Cannot decode the message: {error}"))))
     }
 
     async fn begin(&mut self) -> Result<Messages, Lost> {
@@ -290,7 +290,7 @@ impl Follower {
         self.messages = None;
         let endpoint = self.cluster.endpoints.at(self.node);
         let (error, is_refusal) = match lost {
-            Lost::Ended => (endpoint.error(Why::Connection("the node has ended the stream".to_owned())), false),
+            Lost::Ended => (endpoint.error(Why::Connection("the node closed the stream".to_owned())), false),
             Lost::Silent => (endpoint.error(Why::NoAnswer), false),
             Lost::Status(status) => (endpoint.failed(&status), Fate::of(&status) == Fate::Refused),
             Lost::Session(Error::Unavailable(error) | Error::DeadlineExceeded(error)) => (error, false),
@@ -313,7 +313,7 @@ impl Follower {
             return Some(Err(ended(error, false, Fate::Refused)));
         }
         self.cluster.endpoints.avoid(self.node);
-        tracing::debug!(endpoint = error.endpoint, why = %error.why, "the watch goes on elsewhere");
+        tracing::debug!(endpoint = error.endpoint, why = %error.why, "resuming the watch on another endpoint");
         let (error, _) = self.best.record(error, Fate::NotDone);
         // Every node has been tried by now, including the one that served the last stream.
         (self.failures == nodes + 1).then_some(Ok(WatchEvent::Interrupted(error)))

@@ -44,11 +44,11 @@ impl Rule {
         if parser.any(0).is_none() || !parser.rest.trim().is_empty() {
             let at = text[..text.len() - parser.rest.trim_start().len()].chars().count() + 1;
             return Err(format!(
-                "The AlarmRule cannot be read at character {at}. A rule looks like ALARM(\"a\") AND NOT OK(\"b\")."
+                "The AlarmRule is invalid at character {at}. A rule looks like ALARM(\"a\") AND NOT OK(\"b\")."
             ));
         }
         if parser.children.len() > CHILDREN {
-            return Err(format!("An AlarmRule names at most {CHILDREN} alarms."));
+            return Err(format!("An AlarmRule can reference at most {CHILDREN} alarms."));
         }
         Ok(parser.finish())
     }

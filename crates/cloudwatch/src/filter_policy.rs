@@ -21,8 +21,8 @@ const ATTRIBUTE_NAME_BYTES: usize = 256;
 /// Maximum characters of a key quoted in an error.
 const QUOTED_KEY_CHARS: usize = 100;
 
-const OPERATORS: &str = "the operators are prefix, suffix, equals-ignore-case, anything-but, numeric and exists, \
-                         one to an object. To match objects in a list, nest the keys without the list";
+const OPERATORS: &str = "the operators are prefix, suffix, equals-ignore-case, anything-but, numeric and exists, one per object. To \
+     match objects in a list, nest the keys without the list";
 const NUMERIC: &str = r#"numeric takes one or two comparisons, such as [">", 0, "<=", 5]"#;
 const ANYTHING_BUT: &str = "anything-but takes a string, a number or a non-empty list of them";
 const NESTED: &str = "nested keys need the FilterPolicyScope MessageBody. Set the scope first";

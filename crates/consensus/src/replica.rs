@@ -51,26 +51,26 @@ pub enum StartError {
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     /// The log is unreadable, corrupt, or belongs to another node.
-    #[error("the log cannot be opened")]
+    #[error("cannot open the log")]
     Log(#[source] storage::log::LogError),
     /// The checkpoints are unreadable, corrupt, or belong to another node.
-    #[error("the state store cannot be opened")]
+    #[error("cannot open the state store")]
     State(#[source] storage::StateStoreError),
     /// The log was purged past the checkpoint, so the state store is missing or does not belong to this log.
-    #[error("the log begins after entry {purged}, and the state ends at {checkpoint:?}")]
+    #[error("the log starts after entry {purged}, but the last checkpoint ends at {checkpoint:?}")]
     Gap {
         /// The last purged log index.
         purged: u64,
         /// The checkpoint's log index, if there is one.
         checkpoint: Option<u64>,
     },
-    #[error("the data directory cannot be used")]
+    #[error("cannot use the data directory")]
     Io(#[from] io::Error),
     /// The heartbeat interval and election timeouts are inconsistent.
-    #[error("the intervals of raft: {0}")]
+    #[error("invalid raft timing: {0}")]
     Timing(String),
     /// Raft found the log and state inconsistent, or could not read an entry.
-    #[error("raft did not start: {0}")]
+    #[error("raft failed to start: {0}")]
     Raft(String),
 }
 
@@ -185,7 +185,7 @@ impl Replica {
         let machine = StateMachine::new(codec.clone(), state, loaded, config.custody.clone(), level.clone());
         let (machine, publisher, checkpoints) = machine.map_err(|error| by_level().unwrap_or(error.into()))?;
         let boots = BootRecords::new(config.node, dir, publisher.clone());
-        let boots = boots.ok_or_else(|| io::Error::other("the start was not counted"))?;
+        let boots = boots.ok_or_else(|| io::Error::other("this start was not recorded in the boot counter"))?;
         let silence = config.timing.election_max;
         let (barrier, current) = (config.barrier.clone(), publisher.clone());
         let peers = Arc::new(Peers::new(config.node, config.dialer, config.dial, barrier, current, silence, boots));
@@ -444,7 +444,7 @@ impl Inner {
         match self.peers.client(id, node, traffic) {
             Ok(client) => Some(client),
             Err(error) => {
-                tracing::warn!(%id, %error, "a member cannot be dialled");
+                tracing::warn!(%id, %error, "cannot dial member");
                 None
             }
         }

@@ -72,10 +72,10 @@ pub struct PeerStatus {
 pub enum PeerError {
     #[error("node {0} is not a member")]
     NotAMember(NodeId),
-    #[error("node {0} says that this node was removed from the cluster")]
+    #[error("node {0} reports that this node was removed from the cluster")]
     RemovedHere(NodeId),
     /// The peer was unreachable or timed out.
-    #[error("node {0} does not answer")]
+    #[error("node {0} is not responding")]
     NoAnswer(NodeId),
     /// The peer returned an error.
     #[error("node {id}: {why}")]
@@ -110,7 +110,7 @@ impl Replica {
             .ask(id, LONG_COMMAND_TIMEOUT, async move |mut peer| peer.local_digest(pb::LocalDigestRequest {}).await)
             .await?;
         let digest = response.digest[..].try_into();
-        let digest = digest.map_err(|_| PeerError::Failed { id, why: "a digest of another length".to_owned() })?;
+        let digest = digest.map_err(|_| PeerError::Failed { id, why: "the digest has the wrong length".to_owned() })?;
         Ok((response.applied, digest))
     }
 }

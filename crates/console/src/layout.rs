@@ -139,7 +139,7 @@ pub(crate) fn shown(status: StatusCode, page: &impl Template) -> Response {
     match page.render() {
         Ok(html) => (status, Html(html)).into_response(),
         Err(error) => {
-            tracing::error!(%error, "a page of the console cannot be made");
+            tracing::error!(%error, "failed to render a console page");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
         }
     }

@@ -57,7 +57,7 @@ macro_rules! ask_for_part {
 /// Builds an operation input from the given fields, with defaults for the rest.
 macro_rules! input {
     ($($input:ident)::+ { $($member:ident: $value:expr),* $(,)? }) => {{
-        #[allow(clippy::needless_update, reason = "some inputs have no other members")]
+        #[allow(clippy::needless_update, reason = "some inputs have no other fields")]
         let input = $($input)::+ { $($member: $crate::request::Given::given($value),)* ..Default::default() };
         input
     }};
@@ -140,7 +140,7 @@ pub(crate) fn after(done: &str, error: &ApiError) -> ApiError {
 }
 
 pub(crate) fn unknown_action() -> ApiError {
-    refused("The form asks for something that this page does not do.")
+    refused("This page does not support the requested action.")
 }
 
 pub(crate) const fn is_signed_out(error: &ApiError) -> bool {
@@ -206,7 +206,7 @@ pub(crate) fn with_cookie(mut response: Response, cookie: Option<&Plaintext>) ->
 /// Reads a form of at most `most` bytes, charging the node's request memory budget as the data arrives.
 pub(crate) async fn form(service: &Service, head: &Parts, mut body: Body, most: usize) -> Result<Fields, ApiError> {
     let held = service.intake().begin(peer(head), 0)?;
-    let too_large = || ApiError::new(ErrorCode::RequestTooLarge, "The form is too large, or did not arrive in time.");
+    let too_large = || ApiError::new(ErrorCode::RequestTooLarge, "The form is too large or its upload timed out.");
     let read = async {
         let mut parts = Vec::new();
         let mut length = 0;

@@ -29,7 +29,8 @@ pub(crate) fn refusal(settings: &Settings, request: &Request) -> Option<Response
     let header = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok());
     let authority = request.uri().authority().cloned().or_else(|| header(HOST.as_str())?.parse::<Authority>().ok());
     let Some(authority) = authority.filter(|authority| is_own(&settings.hosts, authority.host())) else {
-        let text = "This is not a name of the console. An operator can add it to `hosts` in the section [console].\n";
+        let text = "The console does not accept this host name. An operator can add it to `hosts` in the [console] \
+             section.\n";
         return Some((StatusCode::MISDIRECTED_REQUEST, text).into_response());
     };
     let origin = format!("{}://{authority}", if settings.is_https { "https" } else { "http" });
@@ -37,9 +38,10 @@ pub(crate) fn refusal(settings: &Settings, request: &Request) -> Option<Response
     match *request.method() {
         Method::GET | Method::HEAD => None,
         Method::POST if is_own_form => None,
-        Method::POST => {
-            Some((StatusCode::FORBIDDEN, "The form is not one of this console. Nothing was changed.\n").into_response())
-        }
+        Method::POST => Some(
+            (StatusCode::FORBIDDEN, "The form was not submitted from this console. Nothing was changed.\n")
+                .into_response(),
+        ),
         _ => Some(StatusCode::METHOD_NOT_ALLOWED.into_response()),
     }
 }

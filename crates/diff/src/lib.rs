@@ -154,7 +154,7 @@ fn raw_members(value: &str) -> Option<Vec<(String, &str)>> {
             let mut members = Vec::new();
             while let Some((key, raw)) = map.next_entry::<String, &RawValue>()? {
                 if members.len() == MAX_MEMBERS {
-                    return Err(A::Error::custom("too many members"));
+                    return Err(A::Error::custom("too many fields"));
                 }
                 members.push((key, raw.get()));
             }

@@ -31,7 +31,7 @@ pub fn private_dir(path: &Path) -> anyhow::Result<()> {
         .recursive(true)
         .mode(0o700)
         .create(path)
-        .with_context(|| format!("cannot make directory {}", path.display()))
+        .with_context(|| format!("cannot create directory {}", path.display()))
 }
 
 /// Durably writes a new file. Fails rather than overwrite an existing one.
@@ -102,7 +102,7 @@ pub fn must_be_private(path: &Path) -> anyhow::Result<()> {
     let mode = fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?.mode() & 0o7777;
     anyhow::ensure!(
         mode & 0o077 == 0,
-        "{} has mode {mode:04o}, so others than its owner could use the key in it; make it private with `chmod 600 {}`",
+        "{} has mode {mode:04o}, so other users could use the key in it; make it private with `chmod 600 {}`",
         path.display(),
         path.display()
     );

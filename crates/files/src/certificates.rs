@@ -15,7 +15,7 @@ pub fn read_certificates(path: &Path, warn: impl FnOnce(&str)) -> anyhow::Result
     let certificates = pem::certificates(&bytes).map_err(|error| unusable(error.to_string()))?.concat();
     net::tls::check_certificates(&certificates).map_err(|error| unusable(with_causes(&error)))?;
     if let Some(cause) = pem::skipped_certificates(&bytes) {
-        warn(&format!("a part of {} is ignored: {cause}", path.display()));
+        warn(&format!("part of {} is ignored: {cause}", path.display()));
     }
     Ok(certificates)
 }

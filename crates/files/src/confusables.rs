@@ -8,15 +8,15 @@ pub fn lookalike_in(line: &str) -> Option<String> {
 /// Describes `c` if it is invisible or easily mistaken for another character.
 pub fn lookalike(c: char) -> Option<String> {
     match c {
-        '`' => Some("a backtick, as around code in Markdown: keep only what stands between".to_owned()),
+        '`' => Some("a backtick, probably from Markdown: keep only the text between the backticks".to_owned()),
         '“' | '”' | '„' | '‟' | '‘' | '’' | '‚' | '«' | '»' | '″' => {
-            Some(format!("a typographic quotation mark, {c}, where \" is meant"))
+            Some(format!("a typographic quotation mark, {c}, instead of \""))
         }
         '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{3000}' => {
-            Some("a no-break space or another one that programs do not take for a space".to_owned())
+            Some("a no-break space or another non-ASCII space".to_owned())
         }
         '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
-            Some(format!("an invisible character (U+{:04X}): type the line anew", u32::from(c)))
+            Some(format!("an invisible character (U+{:04X}): retype the line", u32::from(c)))
         }
         '\u{ff01}'..='\u{ff5e}' => Some(format!("a full-width character (U+{:04X}): type it in ASCII", u32::from(c))),
         _ => None,

@@ -56,8 +56,8 @@ pub fn stranger(path: &Path) -> Option<String> {
 fn shut_out(dir: &Path, owner: u32, own: u32) -> String {
     let (shown, owner, own) = (dir.display(), user(owner), user(own));
     format!(
-        "directory {shown} belongs to user {owner} and lets {own} not in: put the files where {own} may read them, or, if the \
-         directory is the node's own, `chown {own}: {}` as root",
+        "directory {shown} belongs to user {owner} and is not accessible to {own}: put the files where {own} can \
+         read them or, if the directory is dedicated to the node, run `chown {own}: {}` as root",
         quoted(&path_text(dir))
     )
 }
@@ -65,13 +65,13 @@ fn shut_out(dir: &Path, owner: u32, own: u32) -> String {
 fn told(paths: &[&Path], owner: u32, own: u32) -> String {
     let files = paths.iter().map(|path| quoted(&path_text(path))).collect::<Vec<_>>().join(" ");
     if owner == own {
-        return format!("the mode keeps its own user out: `chmod u+r {files}`");
+        return format!("the file mode denies access to the owner: run `chmod u+r {files}`");
     }
     let (owner_name, own_name) = (user(owner), user(own));
     let belong = if paths.len() == 1 { "it belongs" } else { "they belong" };
     let (rerun, chown) = (
         format!("run the command as that user, with `runuser -u {owner_name} -- conclave ...`"),
-        format!("`chown {own_name}: {files}`, as root"),
+        format!("run `chown {own_name}: {files}`, as root"),
     );
     // If another user takes ownership of a node's files, the node starts sealed or fails to start.
     let advice = match (owner, own) {
@@ -79,7 +79,7 @@ fn told(paths: &[&Path], owner: u32, own: u32) -> String {
         (_, 0) => rerun,
         _ => format!("{rerun}. Only if the node is meant to run as {own_name}: {chown}"),
     };
-    format!("{belong} to user {owner_name}, and this is {own_name}: {advice}")
+    format!("{belong} to user {owner_name}, but this process runs as {own_name}: {advice}")
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ fn read_into(mut bytes: Vec<u8>, source: impl Read, most: usize) -> anyhow::Resu
     if read.is_err() || bytes.len() > most {
         bytes.zeroize();
         read?;
-        anyhow::bail!("it has more than {most} bytes, which is the limit");
+        anyhow::bail!("it has more than {most} bytes, the maximum size");
     }
     Ok(bytes)
 }

@@ -19,7 +19,7 @@ pub fn parse_toml<T: DeserializeOwned>(text: &str) -> anyhow::Result<T> {
         let index = before.matches('\n').count();
         match text.lines().nth(index).and_then(lookalike_in) {
             Some(lookalike) => anyhow!("line {} has {lookalike}: {cause}", index + 1),
-            None => anyhow!("invalid TOML in line {}: {cause}", index + 1),
+            None => anyhow!("invalid TOML on line {}: {cause}", index + 1),
         }
     })
 }

@@ -7,7 +7,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// Returns a message with the validity period if the certificate is not valid at `time`.
 pub fn not_at(time: SystemTime, path: &Path, valid: &RangeInclusive<SystemTime>) -> Option<String> {
     let dates = || format!("from {} to {}", date(*valid.start()), date(*valid.end()));
-    (!valid.contains(&time)).then(|| format!("certificate {} is valid {}, and not now", path.display(), dates()))
+    (!valid.contains(&time))
+        .then(|| format!("certificate {} is expired or not yet valid: it is valid {}", path.display(), dates()))
 }
 
 /// Formats a time in UTC.

@@ -81,9 +81,9 @@ pub(crate) fn too_large(most: usize) -> ApiError {
 }
 
 fn broke_off() -> ApiError {
-    ApiError::new(ErrorCode::Serialization, "The request body broke off.")
+    ApiError::new(ErrorCode::Serialization, "The request body was interrupted.")
 }
 
 fn too_late() -> ApiError {
-    ApiError::new(ErrorCode::RequestTimeout, "The request body did not come in time.")
+    ApiError::new(ErrorCode::RequestTimeout, "Timed out waiting for the request body.")
 }

@@ -125,11 +125,11 @@ fn region(metadata: &MetadataMap, regions: &[Region]) -> Result<Region, ApiError
     let mut named = values(metadata, REGION);
     match (named.next(), named.next()) {
         (None, _) => regions.first().cloned().ok_or(ErrorCode::ServiceUnavailable.into()),
-        (Some(name), None) => name
-            .to_str()
-            .ok()
-            .and_then(|name| Region::parse(name).ok())
-            .ok_or_else(|| ApiError::validation(format_args!("The metadata {REGION_METADATA} is not a region"))),
+        (Some(name), None) => {
+            name.to_str().ok().and_then(|name| Region::parse(name).ok()).ok_or_else(|| {
+                ApiError::validation(format_args!("The metadata {REGION_METADATA} is not a valid region"))
+            })
+        }
         (Some(_), Some(_)) => {
             Err(ApiError::validation(format_args!("The metadata {REGION_METADATA} names more than one region")))
         }

@@ -32,7 +32,7 @@ impl Answered {
         let mut counted = Protobuf::default();
         answered.write_to(&mut counted);
         if counted.has_failed {
-            tracing::error!("a secret text is not UTF-8");
+            tracing::error!("a secret string is not valid UTF-8");
             return Err(ErrorCode::InternalService.into());
         }
         answered.length = counted.length;
@@ -225,7 +225,7 @@ impl Writer for Fields<'_, '_> {
 /// Returns the number of an enum value.
 fn number(name: &str, names: &[&str]) -> u64 {
     let number = names.iter().position(|known| *known == name);
-    debug_assert!(number.is_some(), "{name} is none of {names:?}");
+    debug_assert!(number.is_some(), "{name} is not one of {names:?}");
     number.and_then(|number| u64::try_from(number).ok()).unwrap_or_default()
 }
 

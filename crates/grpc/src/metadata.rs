@@ -37,7 +37,7 @@ pub(crate) fn must_be_known(metadata: &MetadataMap) -> Result<(), ApiError> {
     names.find(|name| !is_known(name)).map_or(Ok(()), |name| {
         let [[region, _], [session, _], [consistency, _]] = [REGION, SESSION_TOKEN, CONSISTENCY];
         Err(ApiError::validation(format_args!(
-            "The metadata {name} is unknown. There are {region}, {session} and {consistency}"
+            "The metadata {name} is unknown. Valid keys are {region}, {session} and {consistency}"
         )))
     })
 }

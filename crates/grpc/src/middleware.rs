@@ -20,7 +20,7 @@ use crate::body::{self, BoundedBody};
 use crate::call::{RequestId, sender};
 use crate::timeout::AnswerBy;
 
-const NO_CERTIFICATE: &str = "The gRPC API needs a client certificate or a signature, and the call has neither.";
+const NO_CERTIFICATE: &str = "The gRPC API requires a client certificate or a signature, and the call has neither.";
 /// The method for callers that have no credentials yet. Its message, which is small, carries the token.
 const FOR_ANYBODY: &str = "/conclave.identity.v1.Sessions/AssumeRoleWithWebIdentity";
 /// Methods that accept any client certificate, known or not. A sealed node cannot map a certificate to a principal.
@@ -167,10 +167,10 @@ async fn admit<U: UseCases>(use_cases: &U, request: &mut Request, id: &RequestId
 /// Maps a status that tonic generated, for an unknown method or a bad message frame, to an API error.
 fn explained(status: &Status) -> ApiError {
     match status.code() {
-        Code::Unimplemented => ApiError::new(ErrorCode::UnknownOperation, "The method is not one of this service."),
+        Code::Unimplemented => ApiError::new(ErrorCode::UnknownOperation, "The service has no such method."),
         Code::OutOfRange => body::too_large(limits::REQUEST_BODY_BYTES),
         // The codec in `proto` found too many entries.
         Code::InvalidArgument => ApiError::new(ErrorCode::Validation, status.message().to_owned()),
-        _ => ApiError::new(ErrorCode::Serialization, "The request message cannot be read."),
+        _ => ApiError::new(ErrorCode::Serialization, "The request message cannot be decoded."),
     }
 }

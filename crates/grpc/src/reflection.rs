@@ -15,7 +15,7 @@ pub(crate) fn added_to(routes: Routes) -> Routes {
         Ok(routes.clone().add_service(builder().build_v1()?).add_service(builder().build_v1alpha()?))
     };
     added().unwrap_or_else(|error| {
-        tracing::error!(%error, "the API cannot be shown by reflection");
+        tracing::error!(%error, "failed to set up gRPC server reflection");
         routes
     })
 }

@@ -27,7 +27,7 @@ use crate::encode::{AnswerEncoder, Answered};
 use crate::field_names;
 
 pub(crate) const PATH: &str = "/conclave.secrets.v1.Secrets/WatchSecrets";
-const LEAVING: &str = "The node ends this connection. The watch goes on over another one.";
+const LEAVING: &str = "The node is closing this connection. Resume the watch on a new connection.";
 
 /// The part of the service that serves watches.
 pub(crate) trait Watched: UseCases {

@@ -1,6 +1,6 @@
 //! Compares this crate's encryption with plain XChaCha20-Poly1305 from the `chacha20poly1305` crate, on one core. Run
 //! it with `cargo xtask bench crypto`.
-#![allow(clippy::print_stdout, reason = "printing the figures is what it is for")]
+#![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -45,16 +45,16 @@ impl<'a> Measured<'a> {
 }
 
 fn main() {
-    let account = AccountId::from_number(123_456_789_012).expect("twelve digits");
-    let namespace = Namespace { account, region: Region::parse("eu-central-1").expect("a region") };
-    let name = SecretName::parse("prod/orders/postgres").expect("a name");
+    let account = AccountId::from_number(123_456_789_012).expect("valid account ID");
+    let namespace = Namespace { account, region: Region::parse("eu-central-1").expect("valid region") };
+    let name = SecretName::parse("prod/orders/postgres").expect("valid secret name");
     let arn = SecretArn::new(&namespace, &name, "a1B2c3");
-    let version = VersionId::parse("01234567-89ab-cdef-0123-456789abcdef").expect("a version id");
+    let version = VersionId::parse("01234567-89ab-cdef-0123-456789abcdef").expect("valid version ID");
     let (kind, value) = (ValueKind::String, Plaintext::new(vec![0x5a; BYTES]));
 
     let plain = XChaCha20Poly1305::new(&key_service::random::<32>().into());
     let material = KeyMaterial::generate(account, KeyId([2; 16]), 1);
-    let context = EncryptionContext::new(&[("app", "orders"), ("stage", "prod")]).expect("a context");
+    let context = EncryptionContext::new(&[("app", "orders"), ("stage", "prod")]).expect("valid encryption context");
     let (data_key, _) = material.generate_data_key(&secret_context(&arn, &version));
     let barrier = Barrier::ephemeral(ClusterId([1; 16]));
 
@@ -62,20 +62,20 @@ fn main() {
         Measured::new("plain XChaCha20-Poly1305", || {
             let nonce = key_service::random::<24>().into();
             let sealed = plain.encrypt(&nonce, Payload { msg: value.expose_secret(), aad: b"aad" });
-            let sealed = sealed.expect("a kibibyte can be encrypted");
-            black_box(plain.decrypt(&nonce, Payload { msg: &sealed, aad: b"aad" }).expect("it was encrypted here"));
+            let sealed = sealed.expect("1 KiB is within the size limit");
+            black_box(plain.decrypt(&nonce, Payload { msg: &sealed, aad: b"aad" }).expect("fresh ciphertext decrypts"));
         }),
         Measured::new("ciphertext blob", || {
-            let blob = material.encrypt(&context, &value).expect("a kibibyte can be encrypted");
-            black_box(material.decrypt(&context, &blob).expect("it was encrypted here"));
+            let blob = material.encrypt(&context, &value).expect("1 KiB is within the size limit");
+            black_box(material.decrypt(&context, &blob).expect("fresh ciphertext decrypts"));
         }),
-        Measured::new("value of a secret", || {
+        Measured::new("secret value", || {
             let sealed = data_key.encrypt_value(&arn, &version, kind, &value);
-            black_box(data_key.decrypt_value(&arn, &version, kind, &sealed).expect("it was encrypted here"));
+            black_box(data_key.decrypt_value(&arn, &version, kind, &sealed).expect("fresh ciphertext decrypts"));
         }),
         Measured::new("barrier record", || {
             let sealed = barrier.seal(SealedKind::StateRecord, &[0; 17], value.expose_secret());
-            black_box(barrier.open(SealedKind::StateRecord, &[0; 17], &sealed).expect("it was sealed here"));
+            black_box(barrier.open(SealedKind::StateRecord, &[0; 17], &sealed).expect("fresh ciphertext decrypts"));
         }),
     ];
     // Interleave the benchmarks, so that background load affects them equally.
@@ -89,9 +89,9 @@ fn main() {
     println!("{:<26} {:>6} ns", plain.name, against.as_nanos());
     for other in others {
         let ratio = against.as_secs_f64() / other.median().as_secs_f64();
-        let verdict = if ratio >= BAR { "" } else { "  BELOW THE BAR" };
+        let verdict = if ratio >= BAR { "" } else { "  BELOW TARGET" };
         println!(
-            "{:<26} {:>6} ns, {ratio:.2} of the plain rate (bar {BAR}){verdict}",
+            "{:<26} {:>6} ns, {ratio:.2} of the plain rate (target {BAR}){verdict}",
             other.name,
             other.median().as_nanos()
         );

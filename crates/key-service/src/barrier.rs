@@ -81,17 +81,17 @@ pub enum SealedKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// Shorter than the header and tag.
-    #[error("the sealed record is cut short")]
+    #[error("the sealed record is truncated")]
     TooShort,
     #[error("the sealed record has unknown format version {0}")]
     UnknownVersion(u8),
-    #[error("the sealed record names barrier term {0}, which the keyring does not hold")]
+    #[error("the sealed record uses barrier term {0}, which is not in the keyring")]
     UnknownTerm(u32),
     /// Modified, or sealed for another cluster, kind or record key.
-    #[error("the sealed record is not authentic in this place")]
+    #[error("the sealed record failed authentication")]
     NotAuthentic,
     /// Authentic, but the plaintext is not valid for its kind.
-    #[error("the sealed record does not have the form of its kind")]
+    #[error("the sealed record is malformed")]
     Malformed,
 }
 
@@ -308,7 +308,7 @@ impl Barrier {
     }
 
     fn active(&self) -> Arc<Term> {
-        self.terms.load().last().expect("a barrier has a term").clone()
+        self.terms.load().last().expect("a barrier has at least one term").clone()
     }
 
     /// Encrypts `plaintext` as a sealed record, bound to `kind` and the record key `key`.
@@ -380,7 +380,7 @@ impl Barrier {
     }
 
     fn with_aad<R>(&self, term: u32, kind: SealedKind, key: &[u8], use_aad: impl FnOnce(&[u8]) -> R) -> R {
-        let key_length = u32::try_from(key.len()).expect("a record key has less than 4 GiB");
+        let key_length = u32::try_from(key.len()).expect("record keys are shorter than 4 GiB");
         let mut fixed = [0; AAD_FIXED_BYTES];
         fixed[0] = VERSION;
         fixed[1..5].copy_from_slice(&term.to_le_bytes());
@@ -447,8 +447,8 @@ impl Term {
 }
 
 fn subkey(key: &LockedKey, label: &[u8]) -> LockedKey {
-    let term = Hkdf::<Sha256>::from_prk(key.expose_secret()).expect("32 bytes are a pseudorandom key");
-    LockedKey::born(|out| term.expand(label, out)).expect("HKDF expands to 32 bytes")
+    let term = Hkdf::<Sha256>::from_prk(key.expose_secret()).expect("32 bytes is a valid PRK length");
+    LockedKey::born(|out| term.expand(label, out)).expect("32 bytes is a valid HKDF output length")
 }
 
 impl fmt::Debug for Barrier {

@@ -44,7 +44,7 @@ const VALUE_PREFIX: &[u8; 2] = &[VERSION, SUITE];
 ///
 /// API callers learn nothing more. The cause is for operators and tests, and appears only in `Debug`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the ciphertext was refused")]
+#[error("invalid ciphertext")]
 pub struct Refused(pub(crate) Cause);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -247,7 +247,7 @@ impl Derived {
         let mut derived = Self(Zeroizing::new([0; 32 + NONCE_BYTES + COMMITMENT_BYTES]));
         extracted
             .expand_multi_info(&[LABEL, &[SUITE], &aad_length, &aad_hash], derived.0.as_mut_slice())
-            .expect("HKDF expands to 88 bytes");
+            .expect("88 bytes is a valid HKDF output length");
         derived
     }
 
@@ -264,7 +264,7 @@ impl Derived {
     }
 
     fn part<const N: usize>(&self, from: usize) -> &[u8; N] {
-        self.0[from..].first_chunk().expect("the part lies inside")
+        self.0[from..].first_chunk().expect("the offset is within the derived bytes")
     }
 }
 

@@ -10,11 +10,11 @@ pub const CONTEXT_BYTES: usize = 8 << 10;
 /// Why a set of pairs is not a valid encryption context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ContextError {
-    #[error("an encryption context has no empty keys")]
+    #[error("encryption context keys must not be empty")]
     EmptyKey,
-    #[error("an encryption context has each key once")]
+    #[error("encryption context keys must be unique")]
     DuplicateKey,
-    #[error("an encryption context has at most {CONTEXT_BYTES} bytes")]
+    #[error("an encryption context must not exceed {CONTEXT_BYTES} bytes")]
     TooLarge,
 }
 
@@ -48,7 +48,7 @@ impl EncryptionContext {
     fn from_sorted(pairs: &[(&str, &str)], bytes: usize) -> Self {
         let mut canonical = Vec::with_capacity(bytes);
         // Each pair takes at least five bytes, so CONTEXT_BYTES keeps the count within a u16.
-        let count = u16::try_from(pairs.len()).expect("a context has less than 65,536 pairs");
+        let count = u16::try_from(pairs.len()).expect("a context has fewer than 65,536 pairs");
         canonical.extend_from_slice(&count.to_le_bytes());
         for (key, value) in pairs {
             put_prefixed(&mut canonical, key.as_bytes());

@@ -59,7 +59,7 @@ impl IdempotencyKey {
         kind: ValueKind,
         value: &Plaintext,
     ) -> [u8; 32] {
-        let mut mac = Hmac::<Sha256>::new_from_slice(self.0.expose_secret()).expect("HMAC takes keys of any length");
+        let mut mac = Hmac::<Sha256>::new_from_slice(self.0.expose_secret()).expect("HMAC accepts keys of any length");
         mac.update(LABEL);
         mac.update(&account_digits(namespace.account.number()));
         for text in [namespace.region.as_str(), name.as_str(), token.as_str()] {

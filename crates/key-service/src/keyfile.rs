@@ -59,7 +59,7 @@ impl Keyfile {
     pub fn open_credential(directory: &Path, name: &str) -> Result<Self, ProviderError> {
         let path = directory.join(name);
         if path.parent() != Some(directory) || path.file_name() != Some(name.as_ref()) {
-            return Err(ProviderError::Unsafe { path, why: "is not a name in the credentials directory" });
+            return Err(ProviderError::Unsafe { path, why: "is not a file name in the credentials directory" });
         }
         Self::open_by(path, Rule::Credential)
     }
@@ -76,7 +76,7 @@ impl Keyfile {
     pub fn create(path: impl Into<PathBuf>) -> Result<Self, ProviderError> {
         let path = path.into();
         let mut text = Zeroizing::new([b'\n'; 65]);
-        hex::encode_to_slice(random::key().expose_secret(), &mut text[..64]).expect("32 bytes are 64 digits");
+        hex::encode_to_slice(random::key().expose_secret(), &mut text[..64]).expect("32 bytes encode to 64 digits");
         atomic_file::create_durable(&path, text.as_slice()).map_err(io_error("create", &path))?;
         Self::open(path)
     }
@@ -127,8 +127,8 @@ impl fmt::Debug for Keyfile {
 
 fn fingerprint(key: &LockedKey) -> String {
     let mut id = [0; ID_BYTES];
-    let expander = Hkdf::<Sha256>::from_prk(key.expose_secret()).expect("32 bytes are a pseudorandom key");
-    expander.expand(b"conclave/keyfile/id/v1", &mut id).expect("HKDF expands to 8 bytes");
+    let expander = Hkdf::<Sha256>::from_prk(key.expose_secret()).expect("32 bytes is a valid PRK length");
+    expander.expand(b"conclave/keyfile/id/v1", &mut id).expect("8 bytes is a valid HKDF output length");
     format!("keyfile-{}", hex::encode(id))
 }
 
@@ -153,7 +153,7 @@ fn parse_key(content: &[u8]) -> Result<LockedKey, String> {
         return Ok(LockedKey::copy_from(raw));
     }
     if content.len() > MAX_FILE_BYTES {
-        return Err(format!("it has more than {MAX_FILE_BYTES} bytes"));
+        return Err(format!("it is larger than {MAX_FILE_BYTES} bytes"));
     }
     let text = Zeroizing::new(text::decode(content.to_vec()).map_err(|error| match error {
         NotText::Nul(_) if content.len() >= 2 * KEY_DIGITS => error.to_string(),
@@ -192,10 +192,10 @@ pub(crate) fn open_checked(path: &Path, rule: Rule) -> Result<File, ProviderErro
         Rule::Credential => (own || stat.st_uid == 0, 0o037),
     };
     if !may_own {
-        return Err(refuse("belongs to another user than the one that this program runs as"));
+        return Err(refuse("is not owned by the user that runs this process"));
     }
     if stat.st_mode & forbidden != 0 {
-        return Err(refuse("can be read or written by others than its owner"));
+        return Err(refuse("is accessible to users other than its owner"));
     }
     Ok(File::from(file))
 }

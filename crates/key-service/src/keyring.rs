@@ -93,7 +93,7 @@ pub enum KeyringError {
 #[derive(Debug, thiserror::Error)]
 pub enum UnsealError {
     /// None of the available providers has a wrap in the keyring.
-    #[error("the keyring is wrapped by {}, and the providers at hand are: {}", list(wrapped_by), list(configured))]
+    #[error("the keyring is wrapped by {}, but the available providers are: {}", list(wrapped_by), list(configured))]
     NoProvider {
         /// The providers in the keyring.
         wrapped_by: Vec<ProviderName>,
@@ -104,7 +104,7 @@ pub enum UnsealError {
     #[error("{}", told(.0))]
     Providers(Vec<ProviderFailure>),
     /// The root key was unwrapped but does not decrypt a term.
-    #[error("the root key does not open barrier term {0}")]
+    #[error("the root key does not decrypt barrier term {0}")]
     Term(u32),
 }
 
@@ -225,7 +225,7 @@ impl Keyring {
                 none => *none = Some(Barrier::from_first_term(self.cluster, term.number, &key)),
             }
         }
-        Ok(barrier.expect("a keyring has a term"))
+        Ok(barrier.expect("a keyring has at least one term"))
     }
 }
 
@@ -273,11 +273,11 @@ impl Wrap {
         let name = ProviderName::of(provider);
         let failed = |source| ProviderFailure { name: ProviderName::of(provider), source };
         if name.id.is_empty() || name.id.len() > MAX_ID_BYTES {
-            return Err(failed(ProviderError::Unavailable("its id must have 1 to 255 bytes".to_owned())));
+            return Err(failed(ProviderError::Unavailable("its ID must be 1 to 255 bytes".to_owned())));
         }
         let wrapped = wrap(&wrap_aad(cluster, &name, added)).map_err(failed)?;
         if wrapped.is_empty() || wrapped.len() > MAX_WRAP_BYTES {
-            return Err(failed(ProviderError::Unavailable("its wrap must have 1 to 4096 bytes".to_owned())));
+            return Err(failed(ProviderError::Unavailable("its wrapped key must be 1 to 4096 bytes".to_owned())));
         }
         let made = Self { name, added, wrapped };
         let back = made.open(cluster, provider)?;
@@ -355,5 +355,5 @@ fn told(failures: &[ProviderFailure]) -> String {
         return ProviderError::WrongPassphrase.to_string();
     }
     let told: Vec<String> = failures.iter().map(ProviderFailure::with_causes).collect();
-    format!("no provider gave the root key: {}", list(&told))
+    format!("no provider could unwrap the root key: {}", list(&told))
 }

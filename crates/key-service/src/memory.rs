@@ -47,7 +47,7 @@ impl LockedKey {
     }
 
     pub fn expose_secret(&self) -> &[u8; KEY_BYTES] {
-        self.0.as_deref().expect("a key has a slot")
+        self.0.as_deref().expect("a key has a slot until it is dropped")
     }
 
     /// Compares two keys in constant time.
@@ -60,7 +60,7 @@ impl LockedKey {
     }
 
     fn slot(&mut self) -> &mut [u8; KEY_BYTES] {
-        self.0.as_deref_mut().expect("a key has a slot")
+        self.0.as_deref_mut().expect("a key has a slot until it is dropped")
     }
 }
 
@@ -133,13 +133,13 @@ impl Pool {
         let slab = self.map_slab();
         let (slots, _) = slab.as_chunks_mut::<KEY_BYTES>();
         self.free.extend(slots);
-        self.free.pop().expect("a slab has slots")
+        self.free.pop().expect("a new slab has free slots")
     }
 
     /// # Panics
     /// If the system is out of memory, like any other allocation.
     fn map_slab(&mut self) -> &'static mut [u8] {
-        let slab = MmapMut::map_anon(SLAB_BYTES).expect("the system gives memory");
+        let slab = MmapMut::map_anon(SLAB_BYTES).expect("failed to map memory for keys");
         // Ignore kernels that do not support this advice. The process is non-dumpable anyway.
         let _ = slab.advise(Advice::DontDump);
         let _ = slab.advise(Advice::DontFork);

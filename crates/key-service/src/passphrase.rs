@@ -114,10 +114,10 @@ impl Passphrase {
     /// [`Self::new`].
     pub fn any_of(id: impl Into<String>, candidates: Candidates, cost: PassphraseCost) -> Result<Self, ProviderError> {
         if !(1..=MAX_CANDIDATES).contains(&candidates.len()) {
-            return Err(ProviderError::Weak("is one of 1 to 8 that are given"));
+            return Err(ProviderError::Weak("is required, and at most 8 may be given"));
         }
         if candidates.iter().any(|one| one.is_empty() || one.len() > MAX_PASSPHRASE_BYTES) {
-            return Err(ProviderError::Weak("has 1 to 1024 bytes"));
+            return Err(ProviderError::Weak("must be 1 to 1024 bytes long"));
         }
         Ok(Self { id: id.into(), candidates, opened: AtomicUsize::new(UNKNOWN), cost })
     }
@@ -139,10 +139,11 @@ impl Passphrase {
         aad: &[u8],
     ) -> Result<Vec<u8>, ProviderError> {
         let passphrase = self.candidates.get(self.opened.load(Ordering::Relaxed));
-        let passphrase = passphrase
-            .ok_or_else(|| ProviderError::Unavailable("none of the passphrases has been shown to be its own".into()))?;
+        let passphrase = passphrase.ok_or_else(|| {
+            ProviderError::Unavailable("none of the given passphrases has been verified for it".into())
+        })?;
         if passphrase.len() < MIN_PASSPHRASE_BYTES {
-            return Err(ProviderError::Weak("has 12 bytes or more"));
+            return Err(ProviderError::Weak("must be at least 12 bytes long"));
         }
         let PassphraseCost { memory_kib, passes, lanes } = cost;
         let mut wrap = vec![VERSION];
@@ -227,7 +228,7 @@ fn parse_head(wrapped: &[u8]) -> Result<(PassphraseCost, &[u8; SALT_BYTES]), Pro
     }
     let mut number = || reader.u32().ok_or(SHORT);
     let cost = PassphraseCost::new(number()?, number()?, number()?);
-    let cost = cost.ok_or(ProviderError::Form("an Argon2id cost outside of the bounds"))?;
+    let cost = cost.ok_or(ProviderError::Form("an Argon2id cost outside the allowed range"))?;
     Ok((cost, reader.array().ok_or(SHORT)?))
 }
 
@@ -238,7 +239,7 @@ fn parse_head(wrapped: &[u8]) -> Result<(PassphraseCost, &[u8; SALT_BYTES]), Pro
 pub fn passphrase_cost(memory_mib: Option<u32>) -> Result<PassphraseCost, String> {
     let Some(memory_mib) = memory_mib else { return Ok(PassphraseCost::default()) };
     let bounds = PassphraseCost::MEMORY_MIB;
-    let refusal = || format!("a passphrase costs {} to {} MiB of memory", bounds.start(), bounds.end());
+    let refusal = || format!("the passphrase memory cost must be between {} and {} MiB", bounds.start(), bounds.end());
     PassphraseCost::with_memory_mib(memory_mib).ok_or_else(refusal)
 }
 

@@ -127,7 +127,7 @@ impl Pkcs11 {
             link.child = None;
             link.child = Some(self.start(false)?);
         }
-        let Some(child) = link.child.as_mut() else { return Err(unavailable("its helper is gone")) };
+        let Some(child) = link.child.as_mut() else { return Err(unavailable("its helper process is not running")) };
         // If the token was removed and reinserted, the helper logs in again with the current content of the PIN file.
         let state = self.pin_state();
         let answered = match child.ask(request, self.config.timeout) {
@@ -195,13 +195,13 @@ impl Pkcs11 {
             Ok(()) => self.pin_refused(),
             Err(source) => {
                 let path = note.unwrap_or(&self.config.pin_file).into();
-                ProviderError::Io { what: "note that the token refused the PIN in", path, source }
+                ProviderError::Io { what: "record the token's rejection of the PIN in", path, source }
             }
         }
     }
 
     fn pin_refused(&self) -> ProviderError {
-        let why = "holds a PIN that the token refused; it is not tried again before the file changes";
+        let why = "contains a PIN that the token rejected; it will not be retried until the file changes";
         ProviderError::Content { path: self.config.pin_file.clone(), why }
     }
 
@@ -224,10 +224,10 @@ impl RootKeyProvider for Pkcs11 {
         let answer = self.ask(&Request::Encrypt { aad: &token_aad(aad), plaintext: wrapping.expose_secret() })?;
         let mut reader = Reader::new(&answer);
         let iv = reader.prefixed().filter(|iv| (1..=MAX_IV_BYTES).contains(&iv.len()));
-        let iv = iv.ok_or_else(|| unavailable("the token gave no IV"))?;
+        let iv = iv.ok_or_else(|| unavailable("the token returned no IV"))?;
         let encrypted = reader.rest();
         if encrypted.len() > MAX_ENCRYPTED_BYTES {
-            return Err(unavailable("the token gave a ciphertext that is too long"));
+            return Err(unavailable("the token returned a ciphertext that is too long"));
         }
         let mut wrap = vec![VERSION, u8::try_from(iv.len()).unwrap_or_default()];
         wrap.extend_from_slice(iv);
@@ -279,7 +279,7 @@ impl<'a> Wrap<'a> {
         let iv = reader.take(usize::from(iv_bytes)).ok_or(SHORT)?;
         let encrypted = reader.prefixed().ok_or(SHORT)?;
         if iv.is_empty() || iv.len() > MAX_IV_BYTES || encrypted.len() > MAX_ENCRYPTED_BYTES {
-            return Err(ProviderError::Form("parts of a wrong length"));
+            return Err(ProviderError::Form("a field of invalid length"));
         }
         let blob = reader.rest();
         Ok(Self { head: &bytes[..bytes.len() - blob.len()], iv, encrypted, blob })
@@ -308,7 +308,7 @@ struct Child {
 
 impl Child {
     fn start(config: &Pkcs11Config) -> Result<Self, ProviderError> {
-        let cannot = |error| ProviderError::Unavailable(format!("its helper does not start: {error}"));
+        let cannot = |error| ProviderError::Unavailable(format!("its helper process failed to start: {error}"));
         let mut process = Command::new(&config.helper)
             .args(&config.helper_arguments)
             .env_clear()
@@ -322,7 +322,7 @@ impl Child {
             .spawn()
             .map_err(cannot)?;
         let (Some(requests), Some(mut output)) = (process.stdin.take(), process.stdout.take()) else {
-            return Err(unavailable("its helper has no pipes"));
+            return Err(unavailable("its helper process has no pipes"));
         };
         let (send, answers) = mpsc::sync_channel(1);
         let reader = std::thread::Builder::new().name("pkcs11".to_owned());
@@ -347,13 +347,17 @@ impl Child {
     /// Sends a request and waits for the response. Only one request is in flight, and the helper reads each before
     /// responding, so the write always fits into the pipe.
     fn ask(&mut self, request: &Request<'_>, timeout: Duration) -> Result<Answer, ProviderError> {
-        let ended = |error: io::Error| ProviderError::Unavailable(format!("its helper has ended: {error}"));
+        let ended = |error: io::Error| ProviderError::Unavailable(format!("its helper process exited: {error}"));
         protocol::write_frame(&mut self.requests, &request.encode()).map_err(ended)?;
         match self.answers.recv_timeout(timeout) {
-            Ok(Ok(frame)) => Answer::decode(&frame).ok_or_else(|| unavailable("its helper gave no answer")),
+            Ok(Ok(frame)) => {
+                Answer::decode(&frame).ok_or_else(|| unavailable("its helper process sent an invalid response"))
+            }
             Ok(Err(error)) => Err(ended(error)),
-            Err(RecvTimeoutError::Timeout) => Err(ProviderError::Unavailable(format!("no answer within {timeout:?}"))),
-            Err(RecvTimeoutError::Disconnected) => Err(unavailable("its helper has ended")),
+            Err(RecvTimeoutError::Timeout) => {
+                Err(ProviderError::Unavailable(format!("no response within {timeout:?}")))
+            }
+            Err(RecvTimeoutError::Disconnected) => Err(unavailable("its helper process exited")),
         }
     }
 }

@@ -32,7 +32,7 @@ pub(crate) fn one_ciphertext_for_two(
             return (ciphertext, tag.to_le_bytes());
         }
     }
-    unreachable!("one tag in sixteen gives two blocks")
+    unreachable!("about one tag in sixteen yields two valid blocks")
 }
 
 /// The Poly1305 equation for one key, with two unknown blocks.

@@ -141,14 +141,14 @@ pub enum ProviderError {
     #[error("{} {why}", path.display())]
     Unsafe { path: PathBuf, why: &'static str },
     /// A keyfile with invalid content.
-    #[error("{} holds no key: {why}. A keyfile has 32 raw bytes or 64 hexadecimal digits", path.display())]
+    #[error("{} is not a valid keyfile: {why}. A keyfile must contain 32 raw bytes or 64 hexadecimal digits", path.display())]
     Malformed {
         path: PathBuf,
         /// The problem with the content. It never quotes the content.
         why: String,
     },
     /// The key has changed since the provider was opened.
-    #[error("{} holds another key than before", path.display())]
+    #[error("the key in {} has changed since the file was opened", path.display())]
     Changed { path: PathBuf },
     /// A file with unusable content.
     #[error("{} {why}", path.display())]
@@ -160,7 +160,7 @@ pub enum ProviderError {
         /// The label of the key.
         key: String,
     },
-    #[error("a token has a label of 1 to 32 bytes, a key one of 1 to 128, without control characters")]
+    #[error("a token label must be 1 to 32 bytes and a key label 1 to 128 bytes, without control characters")]
     Label,
     /// A passphrase that does not meet the requirements.
     #[error("a passphrase {0}")]
@@ -172,7 +172,7 @@ pub enum ProviderError {
     #[error("the wrapped root key has {0}")]
     Form(&'static str),
     /// The wrap was created with another key or for another keyring, or was modified.
-    #[error("the wrapped root key was refused")]
+    #[error("the wrapped root key failed authentication")]
     Refused,
     /// None of the given passphrases unwraps the root key.
     #[error("wrong passphrase")]

@@ -45,5 +45,5 @@ pub(crate) fn key() -> LockedKey {
 /// # Panics
 /// As for [`bytes`].
 pub(crate) fn fill(out: &mut [u8]) {
-    getrandom::fill(out).expect("the operating system gives randomness");
+    getrandom::fill(out).expect("the OS random number generator failed");
 }

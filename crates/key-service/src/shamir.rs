@@ -37,36 +37,36 @@ const SHARE_LABEL: &[u8] = b"conclave/shamir/share/v1";
 /// An error creating unseal shares or using them to unwrap the root key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareError {
-    #[error("a set has a threshold of 2 or more, and no more than 32 shares")]
+    #[error("the threshold must be between 2 and the number of shares, which must not exceed 32")]
     Numbers,
-    #[error("share number {place} of those given {source}")]
+    #[error("the share at position {place} {source}")]
     Format {
         /// One-based position of the share in the input.
         place: usize,
         source: ShareFormatError,
     },
-    #[error("share {index} is of set {found}, and the shares of set {expected} are wanted")]
+    #[error("share {index} belongs to set {found}, but shares of set {expected} are required")]
     Foreign {
         /// Index of the share within its own set.
         index: u8,
         found: ShareSet,
         expected: ShareSet,
     },
-    #[error("share {index} is given twice")]
+    #[error("share {index} was provided twice")]
     Duplicate { index: u8 },
-    #[error("share {index} is of set {found}, and the keyring has no such set")]
+    #[error("share {index} belongs to set {found}, which is not in the keyring")]
     NoSuchSet {
         /// Index of the share within its own set.
         index: u8,
         found: ShareSet,
     },
     /// The share names the right set, but was altered or forged.
-    #[error("share {index} is not the one that was dealt")]
+    #[error("share {index} does not match the share that was issued")]
     Wrong { index: u8 },
-    #[error("{given} shares are given, and {needed} are needed")]
+    #[error("not enough shares: {given} provided, {needed} required")]
     TooFew { given: usize, needed: u8 },
     /// The shares passed the individual checks but reconstruct a different key.
-    #[error("the shares do not give the key that wrapped the root key")]
+    #[error("the shares do not reconstruct the key that wrapped the root key")]
     OtherKey,
 }
 
@@ -195,7 +195,9 @@ impl RootKeyProvider for Shamir {
     /// Works only for a newly generated set, because it needs the digests of all shares.
     fn wrap(&self, root: &RootKey, aad: &[u8]) -> Result<Vec<u8>, ProviderError> {
         let digests = self.digests.as_ref();
-        let digests = digests.ok_or_else(|| ProviderError::Unavailable("the set was dealt before".to_owned()))?;
+        let digests = digests.ok_or_else(|| {
+            ProviderError::Unavailable("only a newly generated share set can create a wrap".to_owned())
+        })?;
         let count = self.shares.first().map_or(0, |share| share.count);
         Ok(self.wrap_with(count, digests, root, aad))
     }
@@ -246,7 +248,7 @@ impl<'a> Wrap<'a> {
             return Err(ProviderError::Form("an unknown version"));
         }
         if threshold < MIN_THRESHOLD || threshold > count || count > MAX_SHARES {
-            return Err(ProviderError::Form("a threshold that no set has"));
+            return Err(ProviderError::Form("an invalid threshold or share count"));
         }
         let set = ShareSet(*reader.array().ok_or(SHORT)?);
         let digests = reader.take(usize::from(count) * DIGEST_BYTES).ok_or(SHORT)?;
@@ -292,7 +294,7 @@ fn digest(share: &Share) -> [u8; DIGEST_BYTES] {
     hash.update(share.set.0);
     hash.update([share.threshold, share.count, share.index]);
     hash.update(share.secret.expose_secret());
-    *hash.finalize().first_chunk().expect("a hash has 32 bytes")
+    *hash.finalize().first_chunk().expect("a SHA-256 digest is 32 bytes")
 }
 
 #[cfg(test)]

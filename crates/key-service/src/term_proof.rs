@@ -65,17 +65,18 @@ impl Barrier {
     pub fn public_key(&self, term: u32) -> Option<TermPublicKey> {
         let held = self.term(term)?;
         let key_pair = key_pair(&held);
-        Some(TermPublicKey(key_pair.public_key().as_ref().try_into().expect("an Ed25519 key has 32 bytes")))
+        Some(TermPublicKey(key_pair.public_key().as_ref().try_into().expect("an Ed25519 public key is 32 bytes")))
     }
 }
 
 /// Derives the key pair on every use instead of caching it: aws-lc zeroizes it when freed, but does not lock its
 /// memory.
 fn key_pair(term: &Term) -> Ed25519KeyPair {
-    let subkey = Hkdf::<Sha256>::from_prk(term.keys.expose_secret()).expect("32 bytes are a pseudorandom key");
+    let subkey =
+        Hkdf::<Sha256>::from_prk(term.keys.expose_secret()).expect("32 bytes are a valid HKDF pseudorandom key");
     let mut seed = Zeroizing::new([0; 32]);
     subkey.expand(LABEL, seed.as_mut_slice()).expect("HKDF expands to 32 bytes");
-    Ed25519KeyPair::from_seed_unchecked(seed.as_slice()).expect("32 bytes are a seed")
+    Ed25519KeyPair::from_seed_unchecked(seed.as_slice()).expect("32 bytes are a valid Ed25519 seed")
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ const LABEL: &[u8] = b"conclave/barrier-transfer/v1";
 
 /// A transfer failed because of a wrong key, a wrong binding or modified bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the barrier terms cannot be transferred: {0}")]
+#[error("cannot transfer the barrier terms: {0}")]
 pub struct TransferRefused(&'static str);
 
 /// The recipient's ephemeral key pair for one transfer. aws-lc zeroizes the private key when it is freed.
@@ -61,14 +61,14 @@ impl TransferKey {
     /// [`TransferRefused`] if the transfer was modified or was created for a different key, cluster or binding.
     pub fn open(self, cluster: ClusterId, binding: &[u8], transfer: &[u8]) -> Result<Barrier, TransferRefused> {
         let mut reader = Reader::new(transfer);
-        let giving = *reader.array::<PUBLIC_KEY_BYTES>().ok_or(TransferRefused("it is cut short"))?;
+        let giving = *reader.array::<PUBLIC_KEY_BYTES>().ok_or(TransferRefused("the message is truncated"))?;
         let (ciphertext, tag) =
-            reader.rest().split_last_chunk::<TAG_BYTES>().ok_or(TransferRefused("it is cut short"))?;
+            reader.rest().split_last_chunk::<TAG_BYTES>().ok_or(TransferRefused("the message is truncated"))?;
         let info = info(cluster, &self.public, &giving, binding);
         let mut plaintext = Zeroizing::new(vec![0; ciphertext.len()]);
         with_key(self.private, &giving, &info, |key, nonce| {
             xchacha::decrypt(key, nonce, b"", ciphertext, tag, &mut plaintext)
-                .map_err(|_| TransferRefused("it is not authentic"))
+                .map_err(|_| TransferRefused("the message failed authentication"))
         })??;
         barrier(cluster, &plaintext)
     }
@@ -88,7 +88,7 @@ impl Barrier {
     /// If the operating system's random number generator fails.
     pub fn seal_for(&self, asking: &[u8], binding: &[u8]) -> Result<Vec<u8>, TransferRefused> {
         let asking: &[u8; PUBLIC_KEY_BYTES] =
-            asking.try_into().map_err(|_| TransferRefused("a public key has 32 bytes"))?;
+            asking.try_into().map_err(|_| TransferRefused("the public key must be 32 bytes"))?;
         let mut plaintext = Zeroizing::new(Vec::new());
         let terms = self.held();
         plaintext.reserve_exact(terms.len() * TERM_BYTES);
@@ -110,9 +110,9 @@ impl Barrier {
 
 fn draw() -> (EphemeralPrivateKey, [u8; PUBLIC_KEY_BYTES]) {
     let private =
-        EphemeralPrivateKey::generate(&X25519, &SystemRandom::new()).expect("the operating system gives randomness");
-    let public = private.compute_public_key().expect("a private key has a public one");
-    (private, public.as_ref().try_into().expect("an X25519 key has 32 bytes"))
+        EphemeralPrivateKey::generate(&X25519, &SystemRandom::new()).expect("the system random number generator works");
+    let public = private.compute_public_key().expect("a private key has a public key");
+    (private, public.as_ref().try_into().expect("an X25519 public key is 32 bytes"))
 }
 
 fn info(cluster: ClusterId, asking: &[u8], giving: &[u8], binding: &[u8]) -> Vec<u8> {
@@ -127,11 +127,11 @@ fn with_key<T>(
     info: &[u8],
     lend: impl FnOnce(&[u8; 32], &[u8; NONCE_BYTES]) -> T,
 ) -> Result<T, TransferRefused> {
-    let refused = TransferRefused("the public key is none");
+    let refused = TransferRefused("the public key is invalid");
     agree_ephemeral(private, UnparsedPublicKey::new(&X25519, theirs), refused, |shared| {
         let mut okm = Zeroizing::new([0; 32 + NONCE_BYTES]);
         Hkdf::<Sha256>::new(None, shared).expand(info, okm.as_mut_slice()).expect("HKDF expands to 56 bytes");
-        let (key, nonce) = okm.split_first_chunk::<32>().expect("there are 56 bytes");
+        let (key, nonce) = okm.split_first_chunk::<32>().expect("the HKDF output is 56 bytes");
         Ok(lend(key, nonce.try_into().expect("24 bytes are left")))
     })
 }
@@ -140,7 +140,7 @@ fn barrier(cluster: ClusterId, plaintext: &[u8]) -> Result<Barrier, TransferRefu
     let mut barrier: Option<Barrier> = None;
     let (terms, rest) = plaintext.as_chunks::<TERM_BYTES>();
     for term in terms {
-        let (number, subkeys) = term.split_first_chunk::<4>().expect("a term has 68 bytes");
+        let (number, subkeys) = term.split_first_chunk::<4>().expect("an encoded term is 68 bytes");
         let subkeys = subkeys.try_into().expect("64 bytes are left");
         let term = Term::from_subkeys(u32::from_le_bytes(*number), subkeys);
         match &barrier {
@@ -148,7 +148,7 @@ fn barrier(cluster: ClusterId, plaintext: &[u8]) -> Result<Barrier, TransferRefu
             None => barrier = Some(Barrier::of_term(cluster, term)),
         }
     }
-    barrier.filter(|_| rest.is_empty()).ok_or(TransferRefused("it holds no terms"))
+    barrier.filter(|_| rest.is_empty()).ok_or(TransferRefused("the message contains no valid terms"))
 }
 
 impl fmt::Debug for TransferKey {

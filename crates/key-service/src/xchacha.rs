@@ -18,9 +18,9 @@ pub(crate) fn encrypt(
     plaintext: &[u8],
     ciphertext: &mut [u8],
 ) -> [u8; TAG_BYTES] {
-    let buffer = InOutBuf::new(plaintext, ciphertext).expect("a ciphertext has the length of its plaintext");
+    let buffer = InOutBuf::new(plaintext, ciphertext).expect("ciphertext and plaintext have the same length");
     let tag = XChaCha20Poly1305::new(key.into()).encrypt_inout_detached(nonce.into(), aad, buffer);
-    tag.expect("a message has less than 256 GiB").into()
+    tag.expect("messages are smaller than 256 GiB").into()
 }
 
 /// Verifies the tag and decrypts `ciphertext` into `plaintext`, which must have the same length.
@@ -35,7 +35,7 @@ pub(crate) fn decrypt(
     tag: &[u8; TAG_BYTES],
     plaintext: &mut [u8],
 ) -> Result<(), TagMismatch> {
-    let buffer = InOutBuf::new(ciphertext, plaintext).expect("a plaintext has the length of its ciphertext");
+    let buffer = InOutBuf::new(ciphertext, plaintext).expect("plaintext and ciphertext have the same length");
     let opened = XChaCha20Poly1305::new(key.into()).decrypt_inout_detached(nonce.into(), aad, buffer, tag.into());
     opened.map_err(|_| TagMismatch)
 }

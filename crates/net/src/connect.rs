@@ -41,7 +41,7 @@ pub const CLIENT_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum ConnectError {
     #[error("{0:?} is not host:port")]
     Address(String),
-    #[error("the TLS configuration cannot be built")]
+    #[error("invalid TLS configuration")]
     Tls(#[from] TlsError),
 }
 
@@ -142,7 +142,7 @@ async fn connect(
     socket.set_nodelay(true)?;
     let stream = timeout(limit, tls.connect(name, socket)).await.map_err(|_| timed_out())??;
     if !stream.get_ref().1.alpn_protocol().is_some_and(|protocol| [H2, OWN_H2].contains(&protocol)) {
-        return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not speak HTTP/2"));
+        return Err(io::Error::new(io::ErrorKind::Unsupported, "the server does not support HTTP/2"));
     }
     Ok(stream)
 }

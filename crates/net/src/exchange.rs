@@ -68,7 +68,7 @@ impl<'a> PeerLink<'a> {
     pub async fn receive(&mut self) -> io::Result<Vec<u8>> {
         let length = usize::from(self.stream.read_u16().await?);
         if length > EXCHANGE_MESSAGE_BYTES {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "a message of the exchange is too long"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the peer authentication message is too long"));
         }
         let mut message = vec![0; length];
         self.stream.read_exact(&mut message).await?;

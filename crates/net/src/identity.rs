@@ -16,21 +16,21 @@ const SCHEME: &str = "conclave://";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     /// The certificate is not X.509 or has trailing bytes.
-    #[error("the certificate cannot be read")]
+    #[error("the certificate cannot be parsed")]
     Malformed,
     #[error("the certificate does not have exactly one URI among its subject alternative names")]
     NotOneUri,
     /// The URI is not `conclave://<cluster>/node/<id>` in canonical form.
-    #[error("the certificate's URI does not name a node")]
+    #[error("the certificate's URI does not identify a node")]
     NotANode,
     /// The URI is empty, too long, lacks a scheme or is not printable ASCII.
-    #[error("the certificate's URI does not name a client")]
+    #[error("the certificate's URI does not identify a client")]
     NotAClient,
-    #[error("the certificate names a node where a client is asked for")]
+    #[error("expected a client certificate, but found a node certificate")]
     NodeAsClient,
-    #[error("the certificate names a node of another cluster")]
+    #[error("the certificate belongs to a node of another cluster")]
     OtherCluster,
-    #[error("the certificate names another node than the one that was dialled")]
+    #[error("the certificate belongs to a different node than expected")]
     OtherNode,
 }
 

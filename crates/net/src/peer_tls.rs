@@ -224,7 +224,7 @@ impl PeerDialer {
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, TlsError> {
         let signer = self.current.get().own.key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]);
         let signer =
-            signer.ok_or_else(|| TlsError::Key(rustls::Error::General("the key is not of P-256".to_owned())))?;
+            signer.ok_or_else(|| TlsError::Key(rustls::Error::General("the key is not a P-256 key".to_owned())))?;
         signer.sign(message).map_err(TlsError::Key)
     }
 

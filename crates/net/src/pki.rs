@@ -43,9 +43,9 @@ pub enum PkiError {
     Host(String),
     #[error("a server certificate needs a host name or an IP address")]
     NoHost,
-    #[error("a common name has 1 to 64 characters")]
+    #[error("a common name must be 1 to 64 characters")]
     CommonName,
-    #[error("the client's URI is refused")]
+    #[error("invalid client URI")]
     ClientUri(#[source] IdentityError),
     #[error("the certificate cannot be read: {0}")]
     CertificatePem(PemError),
@@ -53,10 +53,10 @@ pub enum PkiError {
     KeyPem(PemError),
     #[error("a certificate is damaged: it is not valid X.509")]
     Certificate,
-    #[error("the certificate is not that of a certificate authority")]
+    #[error("the certificate is not a CA certificate")]
     NotAnAuthority,
     /// The CA's path length constraint forbids intermediate CAs.
-    #[error("the authority may not vouch for another one")]
+    #[error("the CA is not allowed to cross-sign another CA")]
     NoVoucher,
     /// The PEM text has no usable signing key. The parser's error is dropped because it can quote the input.
     #[error("the CA's private key is damaged or of an unsupported type")]
@@ -66,7 +66,7 @@ pub enum PkiError {
     #[error("the system's random number generator failed")]
     Random(#[source] getrandom::Error),
     /// Key generation or signing failed.
-    #[error("the certificate cannot be made")]
+    #[error("cannot issue the certificate")]
     Issue(#[source] rcgen::Error),
 }
 

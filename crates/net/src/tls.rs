@@ -76,7 +76,7 @@ pub enum TlsError {
     #[error("a certificate is damaged or of an unsupported type")]
     Authority(#[source] rustls::Error),
     /// This node's certificate has the wrong identity.
-    #[error("the node's own certificate is refused")]
+    #[error("this node's certificate is invalid")]
     OwnCertificate(#[source] IdentityError),
     /// The certificate or the key is damaged, or of an unsupported type.
     #[error("the certificate and its private key cannot be used")]
@@ -85,7 +85,7 @@ pub enum TlsError {
     #[error("client certificates cannot be verified")]
     Verifier(#[source] VerifierBuilderError),
     /// The crypto provider does not support the configuration.
-    #[error("the TLS configuration is refused")]
+    #[error("the TLS configuration is not supported")]
     Config(#[source] rustls::Error),
 }
 

@@ -60,7 +60,7 @@ pub fn explain<'a>(
 ) -> Explanation<'a> {
     let Some(request) = request(subject, action, resource, context, layers) else {
         let decision = crate::evaluate(subject, action, resource, context, layers);
-        let needed = vec![format!("{action:?} must be an action, as secretsmanager:GetSecretValue is.")];
+        let needed = vec![format!("{action:?} must be a valid action name, such as secretsmanager:GetSecretValue.")];
         return Explanation { decision, matched: vec![], near_misses: vec![], missing_keys: vec![], needed };
     };
     let verdicts = Verdicts::of(&request, layers);
@@ -118,10 +118,10 @@ impl<'a> Findings<'_, 'a> {
         }
         let mut because = Vec::new();
         if !is_about {
-            because.push("it is not about this principal".to_owned());
+            because.push("it does not apply to this principal".to_owned());
         }
         if !is_on {
-            because.push("it is not about this resource".to_owned());
+            because.push("it does not apply to this resource".to_owned());
         }
         because.extend(failed_conditions(statement, named.policy, number, request));
         let position = source.span.start;
@@ -149,11 +149,13 @@ fn failed_conditions(
         .map(|(condition, source)| {
             let what = match request.context.find(&condition.key) {
                 Found::Absent => "the request does not have the key".to_owned(),
-                Found::Ambiguous => "the request has the key in two spellings".to_owned(),
+                Found::Ambiguous => {
+                    "the key is ambiguous in the request (for example, it appears in two spellings)".to_owned()
+                }
                 Found::Values(values) => format!("the request has {}", listed(values.iter().map(AsRef::as_ref))),
             };
             let wanted = listed(source.values.iter().map(String::as_str));
-            format!("{} wants {} to be {wanted}, and {what}", source.operator, source.key)
+            format!("{} requires {} to be {wanted}, but {what}", source.operator, source.key)
         })
         .collect()
 }
@@ -264,7 +266,7 @@ impl Asked<'_> {
         let by = subject.arn;
         match layer {
             Layer::Identity => format!("An identity-based policy of {by} must allow {action}{on}."),
-            Layer::Resource => format!("The policy of the resource must allow {action}{on} to {by}."),
+            Layer::Resource => format!("The resource-based policy must allow {action}{on} for {by}."),
             layer => format!("The {} must allow {action}{on}.", layer.described()),
         }
     }

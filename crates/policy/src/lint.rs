@@ -54,7 +54,7 @@ use Severity::{Error, SecurityWarning, Suggestion, Warning};
 pub fn lint(policy: &Policy, kind: Kind) -> Vec<Lint> {
     let mut findings = Findings { place: None, lints: Vec::new() };
     if policy.version == Version::V2008 {
-        findings.add(Suggestion, "OLD_VERSION", "Without \"Version\": \"2012-10-17\" there are no policy variables.");
+        findings.add(Suggestion, "OLD_VERSION", "Policy variables require \"Version\": \"2012-10-17\".");
     }
     for (number, statement) in policy.statements.iter().enumerate() {
         findings.place = Some((number, statement.sid.clone(), statement.span.start));
@@ -95,8 +95,8 @@ fn about_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
     let (Actions::Are(patterns) | Actions::AreNot(patterns)) = &statement.actions;
     let is_not = matches!(statement.actions, Actions::AreNot(_));
     if allows && is_not {
-        let message =
-            "NotAction in an Allow grants everything else, also actions that are added later. List what is meant.";
+        let message = "An Allow with NotAction grants all other actions, including future ones. List the intended actions \
+             instead.";
         findings.add(SecurityWarning, "ALLOW_WITH_NOT_ACTION", message);
     }
     for pattern in patterns {
@@ -110,12 +110,15 @@ fn about_actions(findings: &mut Findings, statement: &Statement, kind: Kind) {
     }
     let escalating = catalog::ESCALATING.iter().copied();
     if patterns.iter().any(|pattern| pattern.service.is_none()) {
-        findings.add(SecurityWarning, "ALLOWS_EVERYTHING", "It allows every action on every resource.");
+        findings.add(SecurityWarning, "ALLOWS_EVERYTHING", "The statement allows every action on every resource.");
     } else if let Some(pattern) = patterns.iter().find(|pattern| pattern.name == "*") {
-        let message = format!("It allows {} on every resource. Name the actions or the resources.", shown(pattern));
+        let message =
+            format!("The statement allows {} on every resource. Specify the actions or the resources.", shown(pattern));
         findings.add(SecurityWarning, "ALLOWS_A_WHOLE_SERVICE", message);
     } else if let Some(action) = escalating.into_iter().find(|action| patterns.iter().any(|p| means(p, action))) {
-        let message = format!("{action} on every resource lets its holder give itself any permission.");
+        let message = format!(
+            "{action} on every resource allows privilege escalation: the principal can grant itself any permission."
+        );
         findings.add(SecurityWarning, "ALLOWS_ESCALATION", message);
     }
 }
@@ -131,17 +134,18 @@ fn about_action(findings: &mut Findings, pattern: &ActionPattern, kind: Kind) {
         about_service(findings, service, pattern);
     }
     if kind == Kind::Trust && service.is_some_and(|service| service != "sts") {
-        let message = format!("The policy of a role is about sts actions; {} never comes there.", shown(pattern));
+        let message = format!("A trust policy applies only to sts actions, so {} has no effect.", shown(pattern));
         findings.add(Error, "ACTION_NOT_OF_A_ROLE", message);
     }
 }
 
 fn about_service(findings: &mut Findings, service: &str, pattern: &ActionPattern) {
     if catalog::resembles_secrets_manager(service) {
-        let message = format!("There is no service {service}. Secrets Manager is called secretsmanager.");
+        let message =
+            format!("There is no service {service}. The service prefix for Secrets Manager is secretsmanager.");
         findings.add(Error, "UNKNOWN_SERVICE", message);
     } else {
-        let message = format!("There is no service {service} here, so {} has no effect.", shown(pattern));
+        let message = format!("Conclave has no service {service}, so {} has no effect.", shown(pattern));
         findings.add(Suggestion, "SERVICE_NOT_HERE", message);
     }
 }
@@ -149,7 +153,8 @@ fn about_service(findings: &mut Findings, service: &str, pattern: &ActionPattern
 fn about_resources(findings: &mut Findings, statement: &Statement) {
     let Some(Resources::Are(patterns) | Resources::AreNot(patterns)) = &statement.resources else { return };
     if matches!(statement.resources, Some(Resources::AreNot(_))) && statement.effect == Effect::Allow {
-        let message = "NotResource in an Allow grants all other resources, also those made later. List what is meant.";
+        let message = "An Allow with NotResource grants all other resources, including future ones. List the intended \
+             resources instead.";
         findings.add(SecurityWarning, "ALLOW_WITH_NOT_RESOURCE", message);
     }
     for pattern in patterns {
@@ -160,7 +165,10 @@ fn about_resources(findings: &mut Findings, statement: &Statement) {
             catalog::WITHOUT_RESOURCE.iter().any(|name| shown(action).eq_ignore_ascii_case(name))
         };
         for action in actions.iter().filter(listing) {
-            let message = format!("{} has no resources: it needs a statement whose Resource is *.", shown(action));
+            let message = format!(
+                "{} does not support resource-level permissions. Use a statement whose Resource is *.",
+                shown(action)
+            );
             findings.add(Error, "ACTION_WITHOUT_RESOURCE", message);
         }
     }
@@ -187,7 +195,8 @@ fn about_resource(findings: &mut Findings, text: &str) {
     }
     if let Some(start) = name.strip_suffix('*').filter(|start| start.ends_with(|c: char| c.is_ascii_alphanumeric())) {
         let message = format!(
-            "{text:?} also matches secrets whose names go on behind {start:?}. End it with {SUFFIX} to mean one secret."
+            "{text:?} matches every secret whose name starts with {start:?}. End it with {SUFFIX} to match one \
+             secret."
         );
         findings.add(Suggestion, "SECRET_PREFIX", message);
     }
@@ -201,12 +210,13 @@ fn has_suffix(name: &str) -> bool {
 
 fn about_principals(findings: &mut Findings, statement: &Statement, kind: Kind) {
     if is_public(statement) {
-        let message = "It allows everybody, in every account, without a condition that says who.";
+        let message = "The statement allows everyone in every account, with no condition that restricts the caller.";
         findings.add(SecurityWarning, "ALLOWS_EVERYBODY", message);
     }
     match &statement.principals {
         Some(Principals::AreNot(_)) if statement.effect == Effect::Allow => {
-            let message = "NotPrincipal in an Allow grants everybody else. Name whom is meant.";
+            let message =
+                "An Allow with NotPrincipal grants access to everyone else. List the intended principals instead.";
             findings.add(SecurityWarning, "ALLOW_WITH_NOT_PRINCIPAL", message);
         }
         Some(Principals::AreNot(patterns)) => about_the_spared(findings, patterns),
@@ -218,8 +228,8 @@ fn about_principals(findings: &mut Findings, statement: &Statement, kind: Kind) 
                 .iter()
                 .any(|condition| source.iter().any(|key| condition.key.eq_ignore_ascii_case(key)));
             if has_service && statement.effect == Effect::Allow && !is_narrowed {
-                let message =
-                    "A service can be made to act for anybody. Say for whom with aws:SourceArn or aws:SourceAccount.";
+                let message = "A service can be made to act on anyone's behalf (confused deputy). Restrict it with \
+                     aws:SourceArn or aws:SourceAccount.";
                 findings.add(Suggestion, "SERVICE_WITHOUT_SOURCE", message);
             }
         }
@@ -233,8 +243,8 @@ fn about_web_identity(findings: &mut Findings, statement: &Statement) {
     }
     for issuer in open_issuers(statement) {
         let message = format!(
-            "Any subject with a token of {issuer} can assume the role: on Kubernetes, every pod. Add a condition on \
-             {issuer}:sub or on another claim that identifies the caller."
+            "Any subject with a token from {issuer} can assume the role; on Kubernetes, that is every pod. Add a \
+             condition on {issuer}:sub or on another claim that identifies the caller."
         );
         findings.add(SecurityWarning, "ALLOWS_EVERY_SUBJECT", message);
     }
@@ -262,12 +272,12 @@ fn about_the_spared(findings: &mut Findings, patterns: &[PrincipalPattern]) {
         |sort: &str| patterns.iter().any(|pattern| matches!(pattern, PrincipalPattern::Arn(arn) if arn.contains(sort)));
     let has_account = patterns.iter().any(|pattern| matches!(pattern, PrincipalPattern::Account(_)));
     if has(":role/") && !(has_account && has(":assumed-role/")) {
-        let message = "NotPrincipal spares a role in use only if its account, the role and the session are listed. \
-                       Deny with a condition on aws:PrincipalArn instead.";
+        let message = "NotPrincipal exempts a role session only if the account, the role and the session are all listed. Deny \
+             with a condition on aws:PrincipalArn instead.";
         findings.add(Warning, "NOT_PRINCIPAL_WITH_ROLE", message);
     } else if has(":user/") && !has_account {
-        let message = "List the user's account beside the user, as AWS demands. \
-                       A principal with a permissions boundary is not spared in any case.";
+        let message = "List the user's account as well as the user, as AWS requires. A principal with a permissions boundary \
+             is never exempt.";
         findings.add(Suggestion, "NOT_PRINCIPAL_WITHOUT_ACCOUNT", message);
     }
 }
@@ -283,14 +293,14 @@ fn about_variables(findings: &mut Findings, policy: &Policy, number: usize, stat
             .map(|pattern| &pattern.text)
             .chain(statement.conditions.iter().flat_map(|condition| &condition.values));
         if let Some(text) = texts.find(|text| text.contains("${")) {
-            let message = format!("{text:?} is literal text without \"Version\": \"2012-10-17\".");
+            let message = format!("{text:?} is treated as literal text without \"Version\": \"2012-10-17\".");
             findings.add(Warning, "VARIABLE_IN_OLD_VERSION", message);
         }
         return;
     }
     let Some(statement) = policy.compiled.statements().get(number) else { return };
     if let Some(key) = statement.context_keys().find(|key| !key.contains(':')) {
-        let message = format!("There is no variable {key:?}: names of variables have a colon.");
+        let message = format!("There is no variable {key:?}: variable names contain a colon.");
         findings.add(Error, "UNKNOWN_VARIABLE", message);
     }
 }
@@ -304,22 +314,28 @@ fn about_absent_keys(findings: &mut Findings, statement: &Statement, condition: 
     let has = |wanted: &str| values.iter().any(|value| value.eq_ignore_ascii_case(wanted));
     let is_mfa = key.eq_ignore_ascii_case(MFA) && operator.family == Family::Bool;
     if is_mfa && !allows && has("false") && !operator.if_exists {
-        let message = format!("Long-term keys do not have {key}, so this Deny does not reach them. Use BoolIfExists.");
+        let message = format!(
+            "Requests signed with long-term access keys do not have {key}, so this Deny does not apply to them. Use \
+             BoolIfExists."
+        );
         findings.add(SecurityWarning, "MFA_DENY_WITHOUT_IF_EXISTS", message);
     }
     if is_mfa && allows && has("true") && operator.if_exists {
-        let message =
-            format!("Long-term keys do not have {key}, so this Allow is good for them without MFA. Use Bool.");
+        let message = format!(
+            "Requests signed with long-term access keys do not have {key}, so this Allow applies to them \
+                 without MFA. Use Bool."
+        );
         findings.add(SecurityWarning, "MFA_ALLOW_WITH_IF_EXISTS", message);
     }
     if !allows || demands(statement, key) {
         return;
     }
     if operator.quantifier == Some(Quantifier::ForAllValues) {
-        let message = format!("ForAllValues also holds where {key} is absent. Add \"Null\": {{\"{key}\": \"false\"}}.");
+        let message =
+            format!("ForAllValues also matches when {key} is absent. Add \"Null\": {{\"{key}\": \"false\"}}.");
         findings.add(SecurityWarning, "FOR_ALL_VALUES_WITHOUT_NULL", message);
     } else if operator.negated && operator.quantifier.is_none() && !catalog::is_always_there(key) {
-        let message = format!("{operator} also holds where {key} is absent. Add \"Null\": {{\"{key}\": \"false\"}}.");
+        let message = format!("{operator} also matches when {key} is absent. Add \"Null\": {{\"{key}\": \"false\"}}.");
         findings.add(Suggestion, "NEGATED_OPERATOR_WITHOUT_NULL", message);
     }
 }
@@ -338,11 +354,11 @@ fn about_values(findings: &mut Findings, condition: &Condition) {
     let literal = matches!(operator.family, Family::String | Family::StringIgnoreCase);
     let wild = values.iter().find(|value| value.contains(['*', '?']) && !value.contains("${"));
     if let Some(value) = wild.filter(|_| literal) {
-        let message = format!("{operator} takes {value:?} as it is: wildcards need StringLike.");
+        let message = format!("{operator} matches {value:?} literally. Use StringLike for wildcards.");
         findings.add(Warning, "WILDCARD_IN_STRING_EQUALS", message);
     }
     if operator.family == Family::Ip && values.iter().any(|value| value.ends_with("/0")) {
-        let message = format!("A network of {key} has every address.");
+        let message = format!("A CIDR range for {key} matches every address.");
         findings.add(Warning, "NETWORK_IS_EVERYWHERE", message);
     }
 }
@@ -351,11 +367,11 @@ fn about_keys(findings: &mut Findings, statement: &Statement, condition: &Condit
     let Condition { operator: Operator { family, quantifier, .. }, key, .. } = condition;
     let has_many = catalog::has_many_values(key);
     if has_many && quantifier.is_none() && *family != Family::Null {
-        let message = format!("{key} has several values. Say ForAnyValue or ForAllValues.");
+        let message = format!("{key} is multivalued. Use ForAnyValue or ForAllValues.");
         findings.add(Warning, "MULTIVALUED_KEY_WITHOUT_SET_OPERATOR", message);
     }
     if !has_many && quantifier.is_some() && catalog::is_always_there(key) {
-        let message = format!("{key} has one value, so that it needs neither ForAnyValue nor ForAllValues.");
+        let message = format!("{key} is single-valued, so it needs neither ForAnyValue nor ForAllValues.");
         findings.add(Suggestion, "SET_OPERATOR_WITH_SINGLE_VALUED_KEY", message);
     }
     let Some(name) = catalog::own_key(key) else { return };
@@ -369,7 +385,7 @@ fn about_keys(findings: &mut Findings, statement: &Statement, condition: &Condit
         all.iter().filter(|action| patterns.iter().any(|pattern| means(pattern, &format!("secretsmanager:{action}"))));
     let is_own = patterns.iter().all(|pattern| pattern.service.as_deref() == Some("secretsmanager"));
     if is_own && !meant.any(|action| catalog::action_has_key(action, name)) {
-        let message = format!("No request of these actions has {key}.");
+        let message = format!("None of these actions supports the condition key {key}.");
         findings.add(Warning, "CONDITION_KEY_NOT_OF_ACTION", message);
     }
 }

@@ -90,7 +90,7 @@ impl<'de> Visitor<'de> for PolicyReader {
     type Value = Read;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a policy, which is an object")
+        f.write_str("a policy object")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Read, A::Error> {
@@ -170,7 +170,7 @@ impl<'de> Visitor<'de> for StatementReader {
     type Value = Statement;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a statement, which is an object")
+        f.write_str("a statement object")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Statement, A::Error> {
@@ -220,14 +220,14 @@ impl<'de> Visitor<'de> for StatementReader {
 fn must<E: Error>(wanted: bool, is_there: bool, element: &str) -> Result<(), E> {
     match (wanted, is_there) {
         (true, false) => Err(E::custom(format_args!("a statement has no {element}"))),
-        (false, true) => Err(E::custom(format_args!("a statement of this kind of policy has no place for {element}"))),
+        (false, true) => Err(E::custom(format_args!("{element} is not allowed in this kind of policy"))),
         _ => Ok(()),
     }
 }
 
 fn sid_of<E: Error>(sid: String, kind: Kind) -> Result<String, E> {
     let is_good = |c: char| c.is_ascii_alphanumeric() || (kind == Kind::Resource && " -_.".contains(c));
-    if sid.chars().all(is_good) { Ok(sid) } else { Err(E::custom("a Sid has a character that it must not have")) }
+    if sid.chars().all(is_good) { Ok(sid) } else { Err(E::custom("a Sid contains an invalid character")) }
 }
 
 fn effect_of<E: Error>(text: &str) -> Result<Effect, E> {
@@ -278,7 +278,7 @@ impl<'de> Visitor<'de> for PrincipalsReader {
                 principals.push(parse(&text).ok_or_else(|| unsupported(&text))?);
             }
             if !seen.insert(sort) {
-                return Err(A::Error::custom("a Principal has the same member twice"));
+                return Err(A::Error::custom("a Principal has the same key twice"));
             }
         }
         if principals.is_empty() { Err(A::Error::custom("a Principal is empty")) } else { Ok(principals) }
@@ -304,7 +304,7 @@ impl<'de> Visitor<'de> for ConditionsReader {
     type Value = Vec<Condition>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a condition, which is an object of operators")
+        f.write_str("an object of condition operators")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
@@ -399,7 +399,7 @@ impl<'de> de::Deserialize<'de> for Scalar {
             type Value = Scalar;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a text, a number or a boolean")
+                f.write_str("a string, a number or a boolean")
             }
 
             fn visit_str<E: Error>(self, text: &str) -> Result<Scalar, E> {
@@ -423,7 +423,9 @@ impl<'de> de::Deserialize<'de> for Scalar {
                 // With more digits, the parsed number may differ from the written one.
                 match text.bytes().filter(u8::is_ascii_digit).count() <= EXACT_DIGITS {
                     true => Ok(Scalar(text)),
-                    false => Err(E::custom("a number has more digits than JSON keeps: write it as a text")),
+                    false => {
+                        Err(E::custom("a number has more digits than can be represented exactly: write it as a string"))
+                    }
                 }
             }
         }
@@ -482,7 +484,7 @@ impl<'de, T: de::Deserialize<'de> + From<String>> Visitor<'de> for OneOrMany<T> 
 fn put<T, E: Error>(place: &mut Option<T>, read: T, element: &str) -> Result<(), E> {
     match place.replace(read) {
         None => Ok(()),
-        Some(_) => Err(E::custom(format_args!("{element} comes twice"))),
+        Some(_) => Err(E::custom(format_args!("{element} appears twice"))),
     }
 }
 

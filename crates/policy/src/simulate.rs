@@ -108,22 +108,22 @@ impl EntryKind {
 /// An invalid simulation. The messages quote the caller's input.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SimulationError {
-    #[error("{0:?} is not the name of an action")]
+    #[error("{0:?} is not a valid action name")]
     Action(String),
     #[error("{0:?} is neither * nor an ARN")]
     Resource(String),
     #[error("{0:?} is not the ARN of a user, a role or a session")]
     Caller(String),
-    #[error("a resource policy can be simulated for a caller only")]
+    #[error("a caller ARN is required to simulate a resource policy")]
     NoCaller,
-    #[error("{0:?} is neither an account nor the ARN of its root")]
+    #[error("{0:?} is neither an account ID nor a root ARN")]
     Owner(String),
     /// A value does not match the key's type, or a single-valued key does not have exactly one value.
-    #[error("the values of {0:?} are not of its type")]
+    #[error("the values of {0:?} do not match its context key type")]
     Values(String),
-    #[error("{0:?} is given twice")]
+    #[error("the context key {0:?} is specified twice")]
     Twice(String),
-    #[error("there are more than {} pairs of an action and a resource", Simulation::PAIRS)]
+    #[error("the simulation exceeds the limit of {} action-resource pairs", Simulation::PAIRS)]
     TooMany,
 }
 

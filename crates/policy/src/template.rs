@@ -325,8 +325,9 @@ impl Reader {
                 let rest = rest
                     .trim_start_matches(' ')
                     .strip_prefix('\'')
-                    .ok_or("the default of a variable is not in quotes")?;
-                let (default, rest) = rest.split_once('\'').ok_or("the default of a variable is not in quotes")?;
+                    .ok_or("the default value of a variable must be in single quotes")?;
+                let (default, rest) =
+                    rest.split_once('\'').ok_or("the default value of a variable must be in single quotes")?;
                 (Some(default.into()), rest.trim_start_matches(' '))
             }
             None => (None, rest),

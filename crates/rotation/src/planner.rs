@@ -137,7 +137,7 @@ impl Planner {
                     self.place(secret, now);
                     debug_assert!(
                         self.places.get(&secret).is_none_or(|(_, at)| *at > moment),
-                        "a plan comes to no end"
+                        "planning made no progress"
                     );
                 }
             }

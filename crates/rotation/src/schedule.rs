@@ -28,7 +28,7 @@ pub enum Invalid {
     Fields,
     #[error("The Minutes field must be 0.")]
     Minutes,
-    #[error("The Hours field must be an hour from 0 to 23, which an increment of at least 4 hours may follow.")]
+    #[error("The Hours field must be an hour from 0 to 23, optionally followed by an increment of at least 4 hours.")]
     Hours,
     #[error("The Day-of-month field is not valid.")]
     DayOfMonth,

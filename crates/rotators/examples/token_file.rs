@@ -7,7 +7,7 @@
 //!
 //! Like any client, it reads and writes the secret with the identity in `CONCLAVE_CERT` and `CONCLAVE_KEY`. Grant that
 //! identity access to this secret only.
-#![expect(clippy::print_stdout, reason = "it says when it listens")]
+#![expect(clippy::print_stdout, reason = "reports the listening address")]
 
 use std::path::PathBuf;
 
@@ -34,7 +34,7 @@ impl Rotator for TokenFile {
             Step::SetSecret => self.set(secret, version).await,
             Step::TestSecret => self.test(secret, version).await,
             Step::FinishSecret => self.finish(secret, version).await,
-            Step::Unspecified => return Err(Status::invalid_argument("no step is named")),
+            Step::Unspecified => return Err(Status::invalid_argument("the step is unspecified")),
         };
         // Conclave stores the status code with the secret, but not the message.
         done.map(|()| Response::new(RotateResponse {})).map_err(|error| Status::failed_precondition(error.to_string()))
@@ -69,7 +69,7 @@ impl TokenFile {
     async fn test(&self, secret: &str, version: &str) -> Done {
         let token = self.client.get_secret_value(GetSecretValue::new(secret).version_id(version)).await?;
         if std::fs::read(&self.path)? != token.value.expose_bytes() {
-            return Err("the file has another token".into());
+            return Err("the file contains a different token".into());
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ impl Granted {
             return Err(Invalid::Nothing("a host or a network that it may connect to"));
         }
         if users.is_empty() {
-            return Err(Invalid::Nothing("a user that it may change, or a pattern of users"));
+            return Err(Invalid::Nothing("a user or user pattern that it may change"));
         }
         if users.iter().any(|user| user.is_empty() || user.chars().count() > limits::ROTATOR_REACH_CHARS) {
             return Err(Invalid::User);

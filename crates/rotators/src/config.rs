@@ -69,34 +69,34 @@ pub struct Reach {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Invalid {
-    #[error("{0:?} is not the name of a host, nor *. and the end of one")]
+    #[error("{0:?} is neither a host name nor a wildcard such as *.db.internal")]
     Host(String),
-    #[error("{0:?} is not a network in CIDR notation, as 10.1.0.0/16")]
+    #[error("{0:?} is not a network in CIDR notation, such as 10.1.0.0/16")]
     Cidr(String),
     /// An empty or overlong user pattern.
-    #[error("a pattern of users has 1 to {} characters", limits::ROTATOR_REACH_CHARS)]
+    #[error("a user pattern must be 1 to {} characters long", limits::ROTATOR_REACH_CHARS)]
     User,
-    #[error("{0:?} is not the ARN of a secret")]
+    #[error("{0:?} is not a secret ARN")]
     MasterSecret(String),
     /// A required part of the configuration is missing.
     #[error("a built-in rotator needs {0}")]
     Nothing(&'static str),
-    #[error("a rotator has at most {} hosts, networks, users and master secrets, of each", limits::ROTATOR_REACH)]
+    #[error("a rotator can have at most {} each of hosts, networks, users and master secrets", limits::ROTATOR_REACH)]
     TooMany,
-    #[error("the URL cannot be called: {0}")]
+    #[error("the URL is invalid: {0}")]
     Url(&'static str),
-    #[error("the CA is not PEM, or holds no certificate that can be used")]
+    #[error("the CA is not valid PEM or contains no usable certificate")]
     Ca,
-    #[error("this system has no certificate authorities, so the rotator needs its own")]
+    #[error("the system trust store is empty, so the rotator needs its own CA")]
     NoSystemRoots,
     #[error(
-        "a step may take {} to {} seconds",
+        "the step timeout must be {} to {} seconds",
         limits::ROTATION_STEP_SECONDS.start(),
         limits::ROTATION_STEP_SECONDS.end()
     )]
     Timeout,
     #[error(
-        "a rotator carries out {} to {} steps at once",
+        "the number of concurrent steps must be {} to {}",
         limits::ROTATOR_STEPS_AT_ONCE.start(),
         limits::ROTATOR_STEPS_AT_ONCE.end()
     )]
@@ -128,16 +128,16 @@ pub(crate) fn parse_url(url: &str) -> Result<Uri, Invalid> {
     if url.len() > limits::ROTATOR_URL_CHARS {
         return Err(Invalid::Url("it is too long"));
     }
-    let uri: Uri = url.parse().map_err(|_| Invalid::Url("it is not one"))?;
+    let uri: Uri = url.parse().map_err(|_| Invalid::Url("it cannot be parsed"))?;
     if !matches!(uri.scheme_str(), Some("http" | "https")) {
-        return Err(Invalid::Url("it has to begin with http:// or https://"));
+        return Err(Invalid::Url("it must start with http:// or https://"));
     }
-    let authority = uri.authority().ok_or(Invalid::Url("it names no host"))?;
+    let authority = uri.authority().ok_or(Invalid::Url("it has no host"))?;
     if authority.host().is_empty() || authority.port_u16() == Some(0) {
-        return Err(Invalid::Url("it names no host and port"));
+        return Err(Invalid::Url("it has no valid host and port"));
     }
     if authority.as_str().contains('@') || uri.query().is_some() {
-        return Err(Invalid::Url("it can have neither a user nor a query"));
+        return Err(Invalid::Url("it must not contain user info or a query"));
     }
     Ok(uri)
 }

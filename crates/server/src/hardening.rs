@@ -30,13 +30,13 @@ pub fn process(name: &str) {
     // errors.
     let _unnamed = std::fs::write("/proc/self/comm", name);
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
-        refused(format!("the process stays dumpable: {error}"));
+        refused(format!("cannot make the process non-dumpable: {error}"));
     }
     if let Err(error) = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }) {
-        refused(format!("core dumps stay possible: {error}"));
+        refused(format!("cannot disable core dumps: {error}"));
     }
     key_service::memory::on_refused(|error| {
-        tracing::warn!(%error, "memory that holds keys is not locked: it may be swapped out");
+        tracing::warn!(%error, "memory that holds keys is not locked and may be swapped out");
     });
     lock_pages();
     allow_open_files();
@@ -63,12 +63,12 @@ fn allow_open_files() {
     }
     let allowed = limit.maximum.map_or(wanted, |maximum| maximum.min(wanted));
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(allowed), maximum: limit.maximum }) {
-        refused(format!("the limit on open files stays as it is: {error}"));
+        refused(format!("cannot raise the limit on open files: {error}"));
     }
     let connections = client_connections();
     if connections < limits::CLIENT_CONNECTIONS {
         refused(format!(
-            "the limit on open files leaves clients {connections} connections, fewer than they could have"
+            "the limit on open files allows only {connections} client connections; raise it to allow more"
         ));
     }
 }

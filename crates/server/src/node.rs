@@ -78,7 +78,7 @@ pub fn run(args: &Options) -> anyhow::Result<Outcome> {
     let Prepared { config, keeper, services, defects, warnings } = prepared;
     hardening::log_refusals();
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    defects.iter().for_each(|defect| tracing::error!("the node starts with a setting that cannot work: {defect:#}"));
+    defects.iter().for_each(|defect| tracing::error!("starting with a setting that cannot work: {defect:#}"));
     match runtime.block_on(Box::pin(serve(config, keeper, services, args)))? {
         End::Stopped => Ok(Outcome::Stopped),
         End::AtItsStart => {
@@ -109,7 +109,7 @@ fn begin_anew() -> anyhow::Error {
     }
     // `--rejoin` applies to a single start.
     command.args(arguments.filter(|argument| argument != "--rejoin"));
-    anyhow::Error::new(command.exec()).context("the node is sealed and ends, since it could not be started anew")
+    anyhow::Error::new(command.exec()).context("the node is sealed, but is exiting because it could not restart itself")
 }
 
 /// The components of a node that is unsealed and ready to start serving.
@@ -161,7 +161,7 @@ async fn open(
     }
     ballast::give_up(&config.node.data_dir);
     let term_count =
-        TermCount::resume(&config.node.data_dir, barrier.clone()).context("the count of the barrier term")?;
+        TermCount::resume(&config.node.data_dir, barrier.clone()).context("cannot load the barrier key usage count")?;
     let term_count = Arc::new(term_count);
     let custody = Arc::new(Custody::new(config, barrier.clone(), term_count.clone()));
     let replica_config = ReplicaConfig {
@@ -209,7 +209,7 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
     let (counts, clock) = (Arc::new(Counts::begin()?), Arc::new(SystemClock));
     let (regions, limits) = (config.cluster.regions.clone(), config.limits.service());
     let reads = config.reads.relaxed();
-    let trail = trail::open(&config, barrier.clone()).await.context("the audit trail")?;
+    let trail = trail::open(&config, barrier.clone()).await.context("cannot open the audit trail")?;
     trail::write_beginnings(&replica, &trail);
     custody.look_after(trail.clone());
     replica.show_trail(Arc::new(OfPeers { trail: trail.clone(), durable: config.audit.durable }));
@@ -273,7 +273,7 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
     metrics.sources.clients.get_or_init(|| clients.stats().clone());
     certificates.count_clients(clients.stats());
     tracing::info!(node = %config.node.id, cluster = %config.cluster.id, client = %config.client.listen,
-        peer = %config.peer.listen, version = VERSION, "the node listens");
+        peer = %config.peer.listen, version = VERSION, "node is listening");
     if let Some(advice) = unjoined.advice() {
         tracing::warn!("{advice}");
     }
@@ -306,36 +306,38 @@ async fn serve(config: Arc<Config>, keeper: Keeper, services: Services, args: &O
     }
     let patience = if matches!(ended, Ok(End::Sealed)) { SEAL_PATIENCE } else { Duration::MAX };
     if tokio::time::timeout(patience, stop_serving(&stop_clients, clients)).await.is_err() {
-        tracing::warn!("the node is sealed before its connections have ended");
+        tracing::warn!("sealing before all client connections have closed");
     }
     let settled = trail::settle_notes(trail.clone(), config.audit.durable);
     if tokio::time::timeout(patience.min(TRAIL_PATIENCE), settled).await.is_err() {
-        tracing::warn!("the node stops before it has written down the requests that it holds for its peers");
+        tracing::warn!("stopping before the intent records held for peers were persisted");
     }
     // Acknowledged writes are already durable. Interrupting a checkpoint here is equivalent to a crash, and sealing
     // must not wait for the disk.
     RAFT_IS_STOPPED.store(true, Ordering::Relaxed);
     if tokio::time::timeout(patience, replica.stop()).await.is_err() {
-        tracing::warn!("the node is sealed before its checkpoint is written");
+        tracing::warn!("sealing before the checkpoint was written");
     }
     stop_serving(&stop_peers, peers).await;
     // Requests wait for their audit records only if they change state or return a value, so others may be unflushed.
     match tokio::time::timeout(patience.min(TRAIL_PATIENCE), trail.flush().durable()).await {
         Ok(Ok(())) => {}
-        Ok(Err(reason)) => tracing::warn!(%reason, "the last records of the audit trail are lost"),
-        Err(_) => tracing::warn!("the node stops before its last audit records are on the disk"),
+        Ok(Err(reason)) => tracing::warn!(%reason, "the last audit records were lost"),
+        Err(_) => tracing::warn!("stopping before the last audit records reached the disk"),
     }
     if tokio::time::timeout(patience.min(TRAIL_PATIENCE), sinks.drain()).await.is_err() {
-        tracing::warn!("an audit sink has not confirmed the last records; the next start sends them again");
+        tracing::warn!(
+            "an audit sink has not confirmed the last records; they will be sent again after the next start"
+        );
     }
     // The node may next start sealed, and then this file is its only way to recognize root.
     if let Err(error) = root_certificates::note(&keyring, cluster, &replica.local_state()) {
-        tracing::warn!(error = format!("{error:#}"), "the certificates of root cannot be written down");
+        tracing::warn!(error = format!("{error:#}"), "cannot save the list of root certificates");
     }
     // The log records its commit index with a delay. After long downtime, this file may be the only source of the
     // peers' keys.
     known_peers::note(&replica, &config.node.data_dir, KnownPeers::default());
-    tracing::info!("the node has stopped");
+    tracing::info!("node stopped");
     match ended {
         // A signal that arrives during sealing means exit rather than restart.
         Ok(End::Sealed) if signals.have_come().await => Ok(End::Stopped),
@@ -362,10 +364,9 @@ fn set_aside(config: &Config, dialer: &PeerDialer) -> anyhow::Result<()> {
     match aside {
         Some(aside) => {
             term_usage::forget(&config.node.data_dir)?;
-            tracing::warn!(aside = %aside.display(), node = %config.node.id, "what the node before had is set aside; \
-                this one waits to be added with `conclave cluster add-node`");
+            tracing::warn!(aside = %aside.display(), node = %config.node.id, "moved the previous node's data aside; add this node with `conclave cluster add-node`");
         }
-        None => tracing::info!("there is nothing to set aside"),
+        None => tracing::info!("no previous data to move aside"),
     }
     Ok(())
 }

@@ -21,8 +21,8 @@ impl Signals {
         let come = signals.0.clone();
         tokio::spawn(async move {
             tokio::select! {
-                _ = interrupt.recv() => tracing::info!("SIGINT: the node stops"),
-                _ = terminate.recv() => tracing::info!("SIGTERM: the node stops"),
+                _ = interrupt.recv() => tracing::info!("received SIGINT; shutting down"),
+                _ = terminate.recv() => tracing::info!("received SIGTERM; shutting down"),
             }
             come.cancel();
         });

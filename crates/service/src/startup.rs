@@ -27,7 +27,7 @@ use crate::sts::web_identity::IdentityProviders;
 impl Service {
     /// Creates the service on top of a running replica and starts key maintenance, which runs whenever the replica is
     /// the leader. The first region is the default.
-    #[expect(clippy::too_many_arguments, reason = "it is called once, by what puts a node together")]
+    #[expect(clippy::too_many_arguments, reason = "called once, during node startup")]
     pub fn new(
         replica: Replica,
         barrier: Arc<Barrier>,

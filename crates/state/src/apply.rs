@@ -35,7 +35,7 @@ impl State {
     /// Panics if `index` does not increase. The log has then violated its contract, and the node must stop.
     pub fn apply(&mut self, index: u64, envelope: Envelope) -> Outcome {
         let last = self.proposals.by_index.get_max().map_or(self.proposals.forgotten_through, |(last, _)| *last);
-        assert!(index > last, "log index {index} comes after {last}");
+        assert!(index > last, "log index {index} is not greater than the last applied index {last}");
         self.time = self.time.max(envelope.stamped);
 
         let Envelope { proposal: Proposal { id: proposal, principal, decided_at, command }, stamped } = envelope;

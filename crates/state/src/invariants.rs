@@ -70,14 +70,14 @@ impl State {
         let mut used = BTreeSet::new();
         let kinds = RecordKind::all().filter(|kind| kind.draws_numbers());
         for (key, _) in kinds.flat_map(|kind| self.records_of(kind)) {
-            require(key.id < self.next_uid, || key, "has a number that was never drawn")?;
-            require(used.insert(key.id), || key, "has the number of another record")?;
+            require(key.id < self.next_uid, || key, "has a UID that was never allocated")?;
+            require(used.insert(key.id), || key, "has the same UID as another record")?;
             let is_free = !self.secrets.contains_key(&SecretUid(key.id));
-            require(is_free, || key, "has the number of a secret")?;
+            require(is_free, || key, "has the same UID as a secret")?;
         }
         let highest = self.secrets.get_max().map_or(0, |(uid, _)| uid.0);
         let below = self.secrets.is_empty() || highest < self.next_uid;
-        require(below, || RecordKey::numbered(RecordKind::Secret, highest), "has a number that was never drawn")
+        require(below, || RecordKey::numbered(RecordKind::Secret, highest), "has a UID that was never allocated")
     }
 
     /// Every secret and replica is indexed by UID, name, ARN and, if scheduled for deletion, deletion date.
@@ -86,9 +86,9 @@ impl State {
         let found = secret.uid == uid
             && self.arns.get(&secret.arn) == Some(&uid)
             && index.is_some_and(|i| i.by_name.get(&secret.name) == Some(&uid) && i.by_creation.contains(&uid));
-        require(found, || key_of(secret), "is not found by its name, its ARN or its number")?;
+        require(found, || key_of(secret), "is missing from the name, ARN or UID index")?;
         let scheduled = secret.deletion.is_none_or(|deletion| self.scheduled.contains(&(deletion.due, uid)));
-        require(scheduled, || key_of(secret), "is not found by the end of its deletion window")
+        require(scheduled, || key_of(secret), "is missing from the index of scheduled deletions")
     }
 
     /// The indexes have exactly one entry per secret or replica.
@@ -100,7 +100,11 @@ impl State {
         let alike = [named, listed, self.arns.len()].iter().all(|count| *count == found)
             && windows == self.scheduled.len()
             && self.namespaces.values().all(|index| !index.by_name.is_empty());
-        require(alike, || RecordKey::single(RecordKind::Secret), "is outnumbered by entries of an index")
+        require(
+            alike,
+            || RecordKey::single(RecordKind::Secret),
+            "has an index whose size does not match the number of secrets",
+        )
     }
 
     /// Proposal results are in time order, and the ID index has no extra entries.
@@ -108,7 +112,11 @@ impl State {
         let memory = &self.proposals;
         let is_in_order = memory.by_index.values().is_sorted_by_key(|result| result.at);
         let holds = is_in_order && memory.by_id.len() == memory.by_index.len();
-        require(holds, || RecordKey::single(RecordKind::Proposal), "is not in the order of time, or found twice")
+        require(
+            holds,
+            || RecordKey::single(RecordKind::Proposal),
+            "is out of time order or does not match the proposal ID index",
+        )
     }
 
     /// Every account that owns a secret, key or identity exists.
@@ -124,14 +132,14 @@ impl State {
     fn invariant_dates_are_in_order(&self, secret: &Secret) -> Checked {
         let made = secret.versions.iter().all(|entry| entry.version.created <= self.time);
         let holds = made && secret.created <= secret.last_changed && secret.created <= self.time;
-        require(holds, || key_of(secret), "has dates that contradict each other")
+        require(holds, || key_of(secret), "has inconsistent timestamps")
     }
 }
 
 /// Labels are sorted and unique, and refer to existing versions.
 fn invariant_each_label_is_on_one_existing_version(secret: &Secret) -> Checked {
     let once = secret.labels.is_sorted_by(|(a, _), (b, _)| a < b);
-    require(once, || key_of(secret), "has labels that are not sorted or not unique")?;
+    require(once, || key_of(secret), "has unsorted or duplicate labels")?;
     let held = secret.labels.iter().all(|(_, holder)| secret.version(holder).is_some());
     require(held, || key_of(secret), "has a label on a version that does not exist")
 }
@@ -143,13 +151,13 @@ fn invariant_versions_are_in_order(secret: &Secret) -> Checked {
     require(sorted && below, || key_of(secret), "has versions out of order")?;
     let mut ids: Vec<_> = secret.versions.iter().map(|entry| &entry.version.id).collect();
     ids.sort_unstable();
-    require(ids.is_sorted_by(|a, b| a < b), || key_of(secret), "has two versions of one id")
+    require(ids.is_sorted_by(|a, b| a < b), || key_of(secret), "has duplicate version IDs")
 }
 
 /// A secret with a labelled value has an AWSCURRENT version.
 fn invariant_a_labelled_value_means_a_current_one(secret: &Secret) -> Checked {
     let holds = !secret.has_labelled_value() || secret.holder(&StagingLabel::Current).is_some();
-    require(holds, || key_of(secret), "has a labelled value and no AWSCURRENT")
+    require(holds, || key_of(secret), "has a labelled value but no AWSCURRENT version")
 }
 
 const fn key_of(secret: &Secret) -> RecordKey {

@@ -117,8 +117,11 @@ impl Stored for ProposalResult {
 
     fn check(&self, state: &State) -> Check {
         let memory = &state.proposals;
-        ensure(memory.by_id.get(&self.proposal) == Some(&self.index), "is not found by its proposal")?;
-        ensure(self.index > memory.forgotten_through, "is below the floor of the memory")?;
-        ensure(self.at <= state.time, "is of the future")
+        ensure(memory.by_id.get(&self.proposal) == Some(&self.index), "is missing from the proposal ID index")?;
+        ensure(
+            self.index > memory.forgotten_through,
+            "has a log index that is not above the floor of the proposal results",
+        )?;
+        ensure(self.at <= state.time, "has a timestamp in the future")
     }
 }

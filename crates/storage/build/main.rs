@@ -1,6 +1,6 @@
 //! Compiles the on-disk protobuf schema without `protoc` and generates the conversions for its messages.
 
-#![allow(clippy::print_stdout, reason = "cargo reads what a build script prints")]
+#![allow(clippy::print_stdout, reason = "build scripts talk to cargo through stdout")]
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};

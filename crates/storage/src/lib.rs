@@ -24,7 +24,7 @@
 //!   old data directory.
 
 #[cfg(all(feature = "unsafe-acknowledge-before-sync", not(debug_assertions)))]
-compile_error!("unsafe-acknowledge-before-sync makes a log that loses what it acknowledged: it is for a test only");
+compile_error!("the unsafe-acknowledge-before-sync feature loses acknowledged writes and is only for tests");
 
 pub mod backup;
 mod checkpoint;

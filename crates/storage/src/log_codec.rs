@@ -24,16 +24,16 @@ const MEMBERSHIP: &[u8; 10] = b"membership";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
     /// Shorter than a proposal ID.
-    #[error("the log payload is cut short")]
+    #[error("the log payload is truncated")]
     TooShort,
     /// Not encrypted by this cluster for this proposal or index.
-    #[error("the log payload cannot be opened")]
+    #[error("cannot decrypt the log payload")]
     Open(#[from] OpenError),
     /// Authentic, but in a format that this release does not know.
-    #[error("the log payload cannot be decoded")]
+    #[error("cannot decode the log payload")]
     Decode(#[from] DecodeError),
     /// The envelope's proposal ID differs from the payload's prefix.
-    #[error("the log payload holds another proposal than it names")]
+    #[error("the log payload's proposal ID does not match its contents")]
     OtherProposal,
 }
 

@@ -6,7 +6,7 @@
     unreachable_pub,
     unused_qualifications,
     clippy::all,
-    reason = "generated; no message has a `Debug`, which would show what it holds"
+    reason = "generated code; messages omit `Debug` so that their contents cannot be logged"
 )]
 mod generated {
     include!(concat!(env!("OUT_DIR"), "/conclave.storage.v1.rs"));

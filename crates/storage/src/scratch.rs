@@ -18,7 +18,7 @@ pub fn directory() -> TempDir {
     let memory = Path::new("/dev/shm");
     let free = rustix::fs::statvfs(memory).map_or(0, |free| free.f_bavail.saturating_mul(free.f_frsize));
     let made = if free > ROOM_BYTES { TempDir::new_in(memory) } else { TempDir::new() };
-    made.expect("a directory can be made")
+    made.expect("a temporary directory can be created")
 }
 
 /// Returns a keyring whose keyfile has been deleted, so that it cannot be unsealed.
@@ -27,7 +27,7 @@ pub fn directory() -> TempDir {
 /// If the keyfile cannot be written.
 pub fn keyring(cluster: ClusterId) -> Keyring {
     let place = directory();
-    let keyfile = Keyfile::create(place.path().join("keyfile")).expect("a keyfile can be made");
+    let keyfile = Keyfile::create(place.path().join("keyfile")).expect("a keyfile can be created");
     let made = Keyring::create(cluster, &[&keyfile], Timestamp::ZERO);
-    made.expect("a keyfile wraps a root key").0
+    made.expect("a keyfile can wrap a root key").0
 }

@@ -49,7 +49,7 @@ pub struct Unfinished;
 
 impl fmt::Display for Unfinished {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a task has panicked or was cancelled")
+        f.write_str("a task panicked or was cancelled")
     }
 }
 

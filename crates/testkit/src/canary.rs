@@ -83,7 +83,7 @@ impl Canary {
         let mut patterns = Vec::new();
         let mut texts: Vec<Vec<u8>> = Vec::new();
         for (index, (label, needle)) in needles.iter().enumerate() {
-            ensure!(needle.len() >= NEEDLE_BYTES, "the needle {label} is too short to be told from chance");
+            ensure!(needle.len() >= NEEDLE_BYTES, "needle {label} is so short that it could match by chance");
             for (form, text) in forms(needle) {
                 patterns.push((index, form));
                 texts.push(text);
@@ -195,7 +195,7 @@ fn existing<T>(result: std::io::Result<T>, path: &Path) -> Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("cannot look at {}", path.display())),
+        Err(error) => Err(error).with_context(|| format!("cannot access {}", path.display())),
     }
 }
 

@@ -213,7 +213,7 @@ impl Cluster {
             signal(node.pid, Signal::KILL);
         }
         for node in &nodes {
-            until(&format!("the end of node {}", node.id), PATIENCE, || Ok((!is_alive(node.pid)).then_some(())))?;
+            until(&format!("node {} to exit", node.id), PATIENCE, || Ok((!is_alive(node.pid)).then_some(())))?;
         }
         Ok(())
     }
@@ -222,7 +222,7 @@ impl Cluster {
     pub fn pause(&self, id: u64) -> Result<()> {
         let node = self.node(id)?;
         signal(node.pid, Signal::STOP);
-        until(&format!("node {id} to stand still"), PATIENCE, || Ok(is_stopped(node.pid).then_some(())))
+        until(&format!("node {id} to pause"), PATIENCE, || Ok(is_stopped(node.pid).then_some(())))
     }
 
     /// Resumes a paused node. Has no effect on a running or dead node.
@@ -423,7 +423,7 @@ impl Cluster {
     pub async fn common_digest(&self) -> Result<StateDigest> {
         let ids = self.ids()?;
         let first = *ids.first().context("nodes.json is empty")?;
-        until_async("all nodes to show one index", PATIENCE, async || {
+        until_async("all nodes to apply the same index", PATIENCE, async || {
             let mut admin = ClusterClient::new(self.kept_channel(first)?);
             let asked = tokio::time::timeout(ADMIN_TIMEOUT, admin.digest(DigestRequest {})).await;
             let Ok(Ok(response)) = asked else { return Ok(None) };
@@ -442,7 +442,7 @@ impl Cluster {
     pub fn terminate(&mut self) -> Result<Option<i32>> {
         resume_all(&self.dir);
         signal(self.dev.id(), Signal::TERM);
-        let status = until("the end of dev", PATIENCE, || Ok(self.dev.try_wait()?))?;
+        let status = until("dev to exit", PATIENCE, || Ok(self.dev.try_wait()?))?;
         Ok(status.code())
     }
 }
@@ -496,7 +496,7 @@ fn ready_line(output: std::process::ChildStdout, mut log: fs::File) -> Result<St
     let deadline = Instant::now() + PATIENCE;
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
-        let line = receiver.recv_timeout(left).context("dev ended or said nothing")?;
+        let line = receiver.recv_timeout(left).context("dev exited or timed out before becoming ready")?;
         if line.starts_with("ready") {
             return Ok(line);
         }
@@ -524,10 +524,11 @@ fn nodes_of(dir: &Path) -> Result<Vec<Node>> {
 }
 
 fn node_of(entry: &Value) -> Result<Node> {
-    let number = |name: &str| entry[name].as_u64().with_context(|| format!("nodes.json: no number {name} in {entry}"));
+    let number =
+        |name: &str| entry[name].as_u64().with_context(|| format!("nodes.json: {name} is not a number in {entry}"));
     let text = |name: &str| {
         let found = entry[name].as_str().map(str::to_owned);
-        found.with_context(|| format!("nodes.json: no text {name} in {entry}"))
+        found.with_context(|| format!("nodes.json: {name} is not a string in {entry}"))
     };
     Ok(Node {
         id: number("id")?,
@@ -544,7 +545,7 @@ fn stop(dir: &Path, dev: &mut Child) {
     if matches!(dev.try_wait(), Ok(None)) {
         resume_all(dir);
         signal(dev.id(), Signal::TERM);
-        let _in_vain = until("the end of dev", STOP_TIMEOUT, || Ok(dev.try_wait()?));
+        let _in_vain = until("dev to exit", STOP_TIMEOUT, || Ok(dev.try_wait()?));
     }
     kill_all(dir, dev);
 }

@@ -113,7 +113,7 @@ impl Plan {
                 "one-way" => one_way(random),
                 "isolate" => Fault::Isolate(part),
                 "transfer" => Fault::Transfer,
-                _ => bail!("there is no fault {kind:?}"),
+                _ => bail!("unknown fault {kind:?}"),
             };
             Ok(Planned { fault, joined_by: None, lasts: lasts(random) })
         };
@@ -183,7 +183,7 @@ async fn begin(
     fault: Fault,
     node_of: impl Fn(Part) -> Result<u64>,
 ) -> Result<()> {
-    let links = || links.context("this fault needs links");
+    let links = || links.context("this fault requires network proxies");
     let others = |node: u64| anyhow::Ok(cluster.ids()?.into_iter().filter(move |id| *id != node));
     match fault {
         Fault::Kill(part) => {
@@ -195,7 +195,7 @@ async fn begin(
             let node = cluster.node(node_of(part)?)?;
             signal(node.pid, Signal::TERM);
             let ended = || Ok((!is_alive(node.pid)).then_some(()));
-            tokio::task::block_in_place(|| until("the end of a node that was told to stop", PATIENCE, ended))?;
+            tokio::task::block_in_place(|| until("a node to exit after SIGTERM", PATIENCE, ended))?;
         }
         Fault::Pause(part) => {
             let node = cluster.node(node_of(part)?)?;

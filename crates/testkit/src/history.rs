@@ -186,9 +186,9 @@ impl fmt::Display for Outcome {
             Self::Done => write!(f, "acknowledged"),
             Self::Found(version) => write!(f, "{version}"),
             Self::Absent => write!(f, "no such secret"),
-            Self::Exists => write!(f, "exists already"),
-            Self::NotCurrent => write!(f, "another is current"),
-            Self::Refused(reason) => write!(f, "refused: {reason}"),
+            Self::Exists => write!(f, "already exists"),
+            Self::NotCurrent => write!(f, "another version is current"),
+            Self::Refused(reason) => write!(f, "rejected: {reason}"),
             Self::Unknown => write!(f, "unknown"),
         }
     }

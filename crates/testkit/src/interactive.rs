@@ -36,13 +36,13 @@ impl Dialog {
     /// # Errors
     /// Fails if the process has exited or the response is not JSON.
     pub fn ask(&mut self, question: &Value) -> Result<Value> {
-        writeln!(self.input, "{question}").with_context(|| format!("`{}` does not listen", self.name))?;
+        writeln!(self.input, "{question}").with_context(|| format!("cannot write to `{}`", self.name))?;
         self.input.flush()?;
         let mut line = String::new();
         if self.output.read_line(&mut line)? == 0 {
-            bail!("`{}` ended without an answer: {:?}", self.name, self.child.wait()?);
+            bail!("`{}` exited without an answer: {:?}", self.name, self.child.wait()?);
         }
-        serde_json::from_str(&line).with_context(|| format!("`{}` said no JSON: {line:?}", self.name))
+        serde_json::from_str(&line).with_context(|| format!("`{}` printed no JSON: {line:?}", self.name))
     }
 }
 

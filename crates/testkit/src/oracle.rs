@@ -136,7 +136,7 @@ impl Oracle {
 fn check_version(secret: &str, version: &str, write: &Write, seen: &Seen, counts: &mut Counts) -> Result<()> {
     let found = seen.versions.get(version);
     if let Some(found) = found {
-        ensure!(*found == write.value, "version {version} of {secret} has another value than was written");
+        ensure!(*found == write.value, "version {version} of {secret} differs from the value that was written");
     }
     match write.known {
         Known::Acknowledged { .. } => {
@@ -145,7 +145,7 @@ fn check_version(secret: &str, version: &str, write: &Write, seen: &Seen, counts
         }
         Known::Refused => {
             counts.refused += 1;
-            ensure!(found.is_none(), "version {version} of {secret} was refused and is there");
+            ensure!(found.is_none(), "version {version} of {secret} was rejected but exists");
         }
         Known::Unknown | Known::Sent => {
             counts.unknown += 1;
@@ -160,14 +160,18 @@ fn check_current(secret: &str, versions: &BTreeMap<String, Write>, seen: &Seen) 
     if acknowledged().next().is_none() {
         return Ok(());
     }
-    let Some(current) = &seen.current else { bail!("{secret} has acknowledged writes and no current version") };
-    let Some(write) = versions.get(current) else { bail!("{secret} shows {current}, which nobody wrote") };
+    let Some(current) = &seen.current else { bail!("{secret} has acknowledged writes but no current version") };
+    let Some(write) = versions.get(current) else {
+        bail!("the current version of {secret} is {current}, which was never written")
+    };
     match write.known {
         Known::Unknown | Known::Sent => Ok(()),
-        Known::Refused => bail!("{secret} shows {current}, which was refused"),
+        Known::Refused => bail!("the current version of {secret} is {current}, which was rejected"),
         Known::Acknowledged { at } => match acknowledged().find(|(_, later)| later.sent > at) {
             None => Ok(()),
-            Some((later, _)) => bail!("STALE: {secret} shows {current}; {later} was sent after its acknowledgement"),
+            Some((later, _)) => bail!(
+                "STALE: the current version of {secret} is {current}, but {later} was sent after its acknowledgement"
+            ),
         },
     }
 }

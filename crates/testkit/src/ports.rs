@@ -27,7 +27,7 @@ pub fn free_ports(count: u16) -> Result<u16> {
     let is_free = |port: &u16| !given.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
     let rows = std::iter::repeat_with(|| fastrand::u16(PORTS)).map(|first| first..first.saturating_add(count));
     let row = rows.take(ATTEMPTS).find(|row| row.clone().all(|port| is_free(&port)));
-    let row = row.with_context(|| format!("no {count} free ports in a row in {PORTS:?}"))?;
+    let row = row.with_context(|| format!("cannot find {count} consecutive free ports in {PORTS:?}"))?;
     given.extend(row.clone());
     Ok(row.start)
 }

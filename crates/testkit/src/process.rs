@@ -89,7 +89,7 @@ impl Program {
             _ => Ok(()),
         });
         let output = child.wait_with_output()?;
-        writer.join().map_err(|_| anyhow::anyhow!("the writer of standard input panicked"))??;
+        writer.join().map_err(|_| anyhow::anyhow!("the stdin writer thread panicked"))??;
         Ok(Finished {
             command: self.to_string(),
             code: output.status.code(),
@@ -132,14 +132,14 @@ impl Finished {
         if self.code == Some(0) {
             return Ok(self.stdout);
         }
-        bail!("`{}` ended with {:?}\nstdout: {}\nstderr: {}", self.command, self.code, self.stdout, self.stderr)
+        bail!("`{}` exited with {:?}\nstdout: {}\nstderr: {}", self.command, self.code, self.stdout, self.stderr)
     }
 
     /// Parses stdout as JSON. Fails if the exit code is not 0.
     pub fn json(self) -> Result<Value> {
         let command = self.command.clone();
         let text = self.success()?;
-        serde_json::from_str(&text).with_context(|| format!("`{command}` printed no JSON: {text:?}"))
+        serde_json::from_str(&text).with_context(|| format!("`{command}` printed invalid JSON: {text:?}"))
     }
 }
 
@@ -190,7 +190,7 @@ pub fn unread_bytes(port: u16) -> Result<u64> {
         let fields: Vec<&str> = socket.split_ascii_whitespace().collect();
         let [_, local, _, ESTABLISHED, queues, ..] = fields[..] else { continue };
         if local.ends_with(&local_port) {
-            let (_, received) = queues.split_once(':').context("/proc has no queues")?;
+            let (_, received) = queues.split_once(':').context("/proc/self/net/tcp has no queue sizes")?;
             unread += u64::from_str_radix(received, 16)?;
         }
     }
@@ -212,7 +212,7 @@ pub fn cpu_ticks(pid: u32) -> Result<u64> {
 pub fn resident(pid: u32) -> Result<usize> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let kilobytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.trim().strip_suffix(" kB"));
-    Ok(kilobytes.context("the system does not tell")?.parse::<usize>()? << 10)
+    Ok(kilobytes.context("the process status has no VmRSS")?.parse::<usize>()? << 10)
 }
 
 /// Returns whether the process's command line mentions `directory`. This guards against PID reuse.

@@ -42,7 +42,7 @@ impl Provision {
     /// test asks for it.
     pub fn from_environment() -> Result<Self> {
         let binary = file(BINARY_VARIABLE).with_context(|| {
-            format!("{BINARY_VARIABLE} does not name the conclave binary: run the tests with `cargo xtask test`")
+            format!("{BINARY_VARIABLE} does not point to the conclave binary: run the tests with `cargo xtask test`")
         })?;
         Ok(Self {
             binary,

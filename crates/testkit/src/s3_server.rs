@@ -58,8 +58,8 @@ impl StoreServer {
         let process = serve(&program, dir.path(), port)?;
         let mut server = Self { port, ca, process, dir };
         fs::write(server.aws_config(), server.profile())?;
-        until_async("a store to start", PATIENCE, async || {
-            ensure!(server.process.try_wait()?.is_none(), "the store has ended: {}", server.log());
+        until_async("the store to start", PATIENCE, async || {
+            ensure!(server.process.try_wait()?.is_none(), "the store exited: {}", server.log());
             // The store rejects requests until its components have discovered each other.
             Ok(server.make_bucket().await.ok())
         })
@@ -113,7 +113,7 @@ impl StoreServer {
     async fn make_bucket(&self) -> Result<()> {
         let status = self.send(Method::PUT, "", "").await?;
         // An earlier attempt that timed out may have created the bucket.
-        ensure!(status.is_success() || status == StatusCode::CONFLICT, "the store answers with {status}");
+        ensure!(status.is_success() || status == StatusCode::CONFLICT, "the store responded with {status}");
         Ok(())
     }
 

@@ -82,13 +82,13 @@ impl Answer {
         if self.body.is_empty() {
             return Ok(Value::Null);
         }
-        serde_json::from_str(&self.body).with_context(|| format!("not JSON: {:?}", self.body))
+        serde_json::from_str(&self.body).with_context(|| format!("the response is not JSON: {:?}", self.body))
     }
 
     /// Returns the text of the first XML element called `name`.
     pub fn element(&self, name: &str) -> Result<&str> {
         let text = self.body.split_once(&format!("<{name}>")).and_then(|(_, rest)| rest.split_once('<'));
-        text.map(|(text, _)| text).with_context(|| format!("no {name} in {:?}", self.body))
+        text.map(|(text, _)| text).with_context(|| format!("no {name} element in {:?}", self.body))
     }
 
     /// Returns the error code that SDKs read from the body, or an empty string on success.

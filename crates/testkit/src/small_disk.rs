@@ -59,7 +59,7 @@ impl SmallDisk {
 
     /// Releases the space consumed by [`Self::fill`]. Fails if the disk was not filled.
     pub fn free(&self) -> Result<()> {
-        fs::remove_file(self.filler()).context("cannot free the disk")
+        fs::remove_file(self.filler()).context("cannot remove the filler file")
     }
 
     fn filler(&self) -> PathBuf {
@@ -78,6 +78,6 @@ fn run<'a>(program: &str, arguments: impl IntoIterator<Item = &'a OsStr>, last: 
     let output = Command::new(program).args(arguments).arg(last).output();
     let output = output.with_context(|| format!("cannot start {program}"))?;
     let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{program} {} ended with {}: {said}", last.display(), output.status);
+    ensure!(output.status.success(), "{program} {} failed with {}: {said}", last.display(), output.status);
     Ok(())
 }

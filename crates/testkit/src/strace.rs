@@ -75,7 +75,7 @@ impl Strace {
     /// Detaches and returns the calls, ordered by return time.
     pub fn finish(mut self) -> Result<Vec<Call>> {
         signal(self.strace.id(), Signal::INT);
-        until("the end of strace", PATIENCE, || Ok(self.strace.try_wait()?))?;
+        until("strace to exit", PATIENCE, || Ok(self.strace.try_wait()?))?;
         calls(&fs::read_to_string(self.output.path())?)
     }
 
@@ -103,7 +103,7 @@ fn calls(output: &str) -> Result<Vec<Call>> {
     for line in output.lines() {
         let Some((thread, rest)) = line.split_once(' ') else { continue };
         let Some((time, rest)) = rest.trim_start().split_once(' ') else { continue };
-        let at = micros(time).with_context(|| format!("no time in {line:?}"))?;
+        let at = micros(time).with_context(|| format!("no timestamp in {line:?}"))?;
         if let Some(begun) = rest.strip_suffix(" <unfinished ...>") {
             unfinished.push((thread, at, begun));
         } else if let Some((_, end)) = rest.strip_prefix("<... ").and_then(|rest| rest.split_once(" resumed>")) {

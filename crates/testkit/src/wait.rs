@@ -21,7 +21,7 @@ pub fn until<T>(what: &str, patience: Duration, mut look: impl FnMut() -> Result
             return Ok(seen);
         }
         if Instant::now() >= deadline {
-            bail!("waited {patience:?} in vain for {what}");
+            bail!("timed out after {patience:?} waiting for {what}");
         }
         std::thread::sleep(PAUSE);
     }
@@ -39,7 +39,7 @@ pub async fn until_async<T>(
             return Ok(seen);
         }
         if Instant::now() >= deadline {
-            bail!("waited {patience:?} in vain for {what}");
+            bail!("timed out after {patience:?} waiting for {what}");
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -29,7 +29,7 @@ pub enum Consistency {
 
 /// The error for an invalid [`Consistency`] string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a consistency is one of [linearizable, lease, stale, stale; max-age=SECONDS]")]
+#[error("consistency must be one of [linearizable, lease, stale, stale; max-age=SECONDS]")]
 pub struct UnknownConsistency;
 
 impl FromStr for Consistency {

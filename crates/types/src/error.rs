@@ -195,14 +195,17 @@ impl ErrorCode {
                 "The outcome of the request is unknown: it may have been applied. Retry it with the same ClientRequestToken."
             }
             Self::InternalService => "An error occurred on the server side.",
-            Self::ServiceUnavailable => "The service cannot serve the request now. Nothing was changed.",
+            Self::ServiceUnavailable => {
+                "The service is temporarily unavailable. Nothing was changed. If retries fail, see `conclave \
+                 cluster status`."
+            }
             Self::MissingAuthenticationToken => "Missing Authentication Token",
             Self::UnrecognizedClient => "The security token included in the request is invalid.",
             Self::ExpiredToken => "The security token included in the request is expired",
             Self::Throttling => "Rate exceeded",
             Self::ResourceNotFound => "Secrets Manager can't find the specified secret.",
             Self::DryRunOperation => "The request would have succeeded, but the DryRun option is set.",
-            Self::KeyUnavailable => "The key's material cannot be used now. Retry the request.",
+            Self::KeyUnavailable => "The key material is temporarily unavailable. Retry the request.",
             _ => "",
         }
     }

@@ -10,30 +10,30 @@ use crate::limits;
 /// An invalid name. `Display` states the rule that it violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
-    #[error("an account id is twelve digits")]
+    #[error("an account ID must be 12 digits")]
     Account,
-    #[error("a region is lower-case letters, digits and hyphens, at most 128 characters")]
+    #[error("a region must be 1 to 128 lower-case letters, digits or hyphens")]
     Region,
     /// The secret name is empty, exceeds 512 characters or has a character outside `A-Za-z0-9/_+=.@-!`.
     #[error("Invalid name. Must be a valid name containing alphanumeric characters, or any of the following: -/_+=.@!")]
     SecretName,
-    #[error("an alias is alias/ and letters, digits and any of /_-, at most 256 characters")]
+    #[error("an alias must be alias/ followed by letters, digits or any of /_-, at most 256 characters in total")]
     AliasName,
-    #[error("a version id is 32 to 64 characters")]
+    #[error("a version ID must be 32 to 64 characters")]
     VersionId,
-    #[error("a staging label is 1 to 256 characters")]
+    #[error("a staging label must be 1 to 256 characters")]
     StagingLabel,
-    #[error("a user's name is 1 to 64 letters, digits and any of _+=,.@-")]
+    #[error("a user name must be 1 to 64 letters, digits or any of _+=,.@-")]
     UserName,
-    #[error("a role's name is 1 to 64 letters, digits and any of _+=,.@-")]
+    #[error("a role name must be 1 to 64 letters, digits or any of _+=,.@-")]
     RoleName,
-    #[error("a group's name is 1 to 128 letters, digits and any of _+=,.@-")]
+    #[error("a group name must be 1 to 128 letters, digits or any of _+=,.@-")]
     GroupName,
-    #[error("a policy's name is 1 to 128 letters, digits and any of _+=,.@-")]
+    #[error("a policy name must be 1 to 128 letters, digits or any of _+=,.@-")]
     PolicyName,
-    #[error("a session's name is 2 to 64 letters, digits and any of _+=,.@-")]
+    #[error("a session name must be 2 to 64 letters, digits or any of _+=,.@-")]
     SessionName,
-    #[error("a path is /, or visible characters between two slashes, at most 512 altogether")]
+    #[error("a path must start and end with / and have at most 512 printable ASCII characters, without spaces")]
     IamPath,
 }
 

@@ -36,18 +36,18 @@ pub enum PemError {
     /// A block has an unexpected type. The string describes the block and how to convert it.
     #[error("line {0} starts {1}")]
     OtherContent(usize, &'static str),
-    #[error("the END line is missing for the block that starts in line {0}")]
+    #[error("the END line is missing for the block that starts on line {0}")]
     MissingEnd(usize),
     /// A BEGIN or END line that belongs to no block.
     #[error("line {0} is a malformed or unmatched BEGIN or END line: both need five hyphens on each side")]
     Boundary(usize),
     /// A block on a single line.
-    #[error("the line breaks are missing in line {0}, or are written as \\n")]
+    #[error("the line breaks are missing on line {0}, or are written as \\n")]
     SingleLine(usize),
     #[error("line {0} is not valid base64")]
     Base64(usize),
     /// A block that is shorter than its DER header says.
-    #[error("the block that starts in line {0} is incomplete: lines or characters are missing")]
+    #[error("the block that starts on line {0} is incomplete: lines or characters are missing")]
     Truncated(usize),
 }
 

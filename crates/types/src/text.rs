@@ -16,7 +16,7 @@ pub enum NotText {
     #[error("it has a UTF-16 byte-order mark but is not valid UTF-16: save the file as UTF-8")]
     BrokenUtf16,
     /// A NUL character on the given line.
-    #[error("line {0} has a NUL character, as UTF-16 without a byte-order mark has: save the file as UTF-8")]
+    #[error("line {0} has a NUL character, which suggests UTF-16 without a byte-order mark: save the file as UTF-8")]
     Nul(usize),
     /// A certificate or key in a binary encoding.
     #[error(transparent)]

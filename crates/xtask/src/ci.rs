@@ -26,7 +26,7 @@ pub(crate) fn run() -> Result<()> {
     }
 
     let after = changes()?;
-    ensure!(before == after, "clean tree: something was written to it\nbefore:\n{before}\nafter:\n{after}");
+    ensure!(before == after, "clean tree: the run modified the working tree\nbefore:\n{before}\nafter:\n{after}");
     say("ci: all passed")
 }
 
@@ -58,7 +58,7 @@ fn denied_dependencies(target: &Path) -> Result<()> {
     if databases.iter().any(|database| database.is_dir()) {
         return check(&["--disable-fetch", "advisories"]);
     }
-    say("dependencies: SKIPPED advisories: their database is not on this machine (`cargo deny fetch db`)")
+    say("dependencies: SKIPPED advisories: the advisory database is missing (run `cargo deny fetch db`)")
 }
 
 /// Returns `git status --porcelain`, which is empty in a clean clone, or an empty string if git is not installed.

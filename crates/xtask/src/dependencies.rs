@@ -130,7 +130,7 @@ fn every_arrow_between_our_crates_is_in_the_table() {
             }
         }
     }
-    assert!(wrong.is_empty(), "arrows that are not in the table: {wrong:#?}");
+    assert!(wrong.is_empty(), "dependencies that are not in the table: {wrong:#?}");
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn confined_libraries_are_named_only_where_they_may_be() {
             }
         }
     }
-    assert!(wrong.is_empty(), "libraries named outside their crates: {wrong:#?}");
+    assert!(wrong.is_empty(), "libraries used outside their allowed crates: {wrong:#?}");
 }
 
 #[test]

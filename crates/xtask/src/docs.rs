@@ -43,7 +43,7 @@ fn links_between_pages_lead_to_files_and_headings() {
             }
         }
     }
-    assert!(wrong.is_empty(), "links that lead nowhere: {wrong:#?}");
+    assert!(wrong.is_empty(), "broken links: {wrong:#?}");
 }
 
 #[test]

@@ -47,6 +47,6 @@ fn the_top_level_holds_what_was_agreed() {
     let agreed = ["Cargo.toml", "Cargo.lock", "LICENSE", "README.md", "crates", "deploy", "proto", "target", "tests"];
     for entry in fs::read_dir(root()).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        assert!(name.starts_with('.') || agreed.contains(&name.as_str()), "{name} stands at the top level");
+        assert!(name.starts_with('.') || agreed.contains(&name.as_str()), "unexpected top-level entry: {name}");
     }
 }

@@ -38,7 +38,7 @@ pub(crate) fn run(args: &PreviousArgs) -> Result<()> {
         .args([target])
         .args(["--".to_owned(), format!("--emit=link={}", binary.display())])
         .run()?;
-    ensure!(binary.is_file(), "{NAME}: there is no {}", binary.display());
+    ensure!(binary.is_file(), "{NAME}: the build did not produce {}", binary.display());
     Ok(writeln!(std::io::stdout().lock(), "{}", binary.display())?)
 }
 

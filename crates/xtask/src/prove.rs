@@ -67,13 +67,13 @@ fn linearizability(feature: &str, fault: Option<&str>) -> Result<()> {
         .env("CONCLAVE_TEST_SEED", "1")
         .env(crate::test::SCALE, SCALE.to_string())
         .capture()?;
-    ensure!(printed.contains(LINEARIZABILITY_TEST), "linearizability: there is no such test\n{printed}");
+    ensure!(printed.contains(LINEARIZABILITY_TEST), "linearizability: test not found\n{printed}");
     ensure!(!passed, "linearizability: all seeds pass with {feature}\n{printed}");
     let (_, found) = printed.split_once(VIOLATION).with_context(|| {
-        format!("linearizability: with {feature} a run fails, but not because of a violation\n{printed}")
+        format!("linearizability: a run with {feature} failed, but not with a violation\n{printed}")
     })?;
     let shown = found.split("\nreplay").next().unwrap_or(found);
-    say(format_args!("linearizability: found with {feature}: {VIOLATION}{shown}"))
+    say(format_args!("linearizability: detected with {feature}: {VIOLATION}{shown}"))
 }
 
 /// Builds the binary with `feature` at a separate path, so that a concurrent test run does not pick it up.
@@ -86,6 +86,6 @@ pub(crate) fn unsafe_binary(feature: &str, profile: &str) -> Result<PathBuf> {
         .args(["--features", feature, "--"])
         .args([format!("--emit=link={}", binary.display())])
         .run()?;
-    ensure!(binary.is_file(), "unsafe build: there is no {}", binary.display());
+    ensure!(binary.is_file(), "unsafe build: the build did not produce {}", binary.display());
     Ok(binary)
 }

@@ -122,12 +122,12 @@ pub(crate) fn python(target: &Path) -> Result<PathBuf> {
         fs::remove_dir_all(&directory).context("cannot remove the old Python environment")?;
     }
     let base = interpreter_with_venv(&directory)?;
-    say(format_args!("python environment: made by {base} in {}", directory.display()))?;
+    say(format_args!("python environment: created with {base} in {}", directory.display()))?;
     Step::new("python packages", &interpreter)
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--requirement", REQUIREMENTS])
         .run()?;
     // Skip bytecode compilation, which takes a minute, while the tests use only a few modules.
-    Step::new("ansible's collections", &interpreter)
+    Step::new("ansible collections", &interpreter)
         .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--no-compile"])
         .args([COLLECTIONS])
         .run()?;
@@ -154,7 +154,7 @@ fn interpreter_with_venv(directory: &Path) -> Result<&'static str> {
             return Ok(base);
         }
     }
-    bail!("python3-venv is installed and still makes no environment")
+    bail!("cannot create a virtual environment, although python3-venv is installed")
 }
 
 /// Returns a symlink to Node.js in a directory with the pinned packages. The directory is rebuilt if it is missing or
@@ -175,11 +175,11 @@ pub(crate) fn javascript(target: &Path) -> Result<PathBuf> {
     let major = version.trim().trim_start_matches('v').split('.').next().and_then(|major| major.parse::<u32>().ok());
     ensure!(
         major.is_some_and(|major| major >= OLDEST_NODE),
-        "Node.js {OLDEST_NODE} or newer is missing; there is {}",
+        "Node.js {OLDEST_NODE} or newer is required; found {}",
         version.trim()
     );
     if directory.exists() {
-        fs::remove_dir_all(&directory).context("cannot remove the old packages of JavaScript")?;
+        fs::remove_dir_all(&directory).context("cannot remove the old JavaScript packages")?;
     }
     fs::create_dir_all(&directory)?;
     for file in PACKAGES {
@@ -257,7 +257,7 @@ pub(crate) fn faketime() -> Result<PathBuf> {
         return Ok(found);
     }
     debian_packages(&["libfaketime"])?;
-    found().context("libfaketime is installed and not found")
+    found().context("cannot find libfaketime after installing it")
 }
 
 /// Returns the path of Go, installing it and its gRPC libraries and generators if necessary.
@@ -282,7 +282,7 @@ pub(crate) fn softhsm() -> Result<PathBuf> {
         debian_packages(&["softhsm2"])?;
     }
     let found = SOFTHSM_LIBRARIES.iter().map(PathBuf::from).find(|library| library.is_file());
-    found.with_context(|| format!("SoftHSM's library is none of {}", SOFTHSM_LIBRARIES.join(", ")))
+    found.with_context(|| format!("cannot find the SoftHSM library; tried {}", SOFTHSM_LIBRARIES.join(", ")))
 }
 
 /// Returns the directory of the PostgreSQL server binaries, installing them if necessary. Prefers the latest version
@@ -298,7 +298,7 @@ pub(crate) fn postgres(target: &Path) -> Result<PathBuf> {
     let settings = Path::new("/etc/postgresql-common/createcluster.d");
     let file = settings.join("none-for-tests.conf");
     if rustix::process::geteuid().is_root() {
-        fs::create_dir_all(settings).context("cannot tell PostgreSQL's package to start nothing")?;
+        fs::create_dir_all(settings).context("cannot stop the PostgreSQL package from starting a server")?;
         fs::write(&file, "create_main_cluster = false\n")?;
     }
     let installed = debian_packages(&["postgresql"]);
@@ -307,7 +307,7 @@ pub(crate) fn postgres(target: &Path) -> Result<PathBuf> {
         fs::remove_file(file)?;
     }
     installed?;
-    newest_postgres().context("PostgreSQL is installed and has no initdb in /usr/lib/postgresql")
+    newest_postgres().context("cannot find initdb in /usr/lib/postgresql after installing PostgreSQL")
 }
 
 /// Returns whether an unprivileged user can run a server from `directory`. PostgreSQL refuses to run as root.
@@ -329,7 +329,8 @@ pub(crate) fn pgbouncer() -> Result<PathBuf> {
     let policy = Path::new("/usr/sbin/policy-rc.d");
     let is_ours = rustix::process::geteuid().is_root() && !policy.exists();
     if is_ours {
-        fs::write(policy, "#!/bin/sh\nexit 101\n").context("cannot tell PgBouncer's package to start nothing")?;
+        fs::write(policy, "#!/bin/sh\nexit 101\n")
+            .context("cannot stop the PgBouncer package from starting its service")?;
         fs::set_permissions(policy, fs::Permissions::from_mode(0o755))?;
     }
     let installed = debian_packages(&["pgbouncer"]);
@@ -337,7 +338,7 @@ pub(crate) fn pgbouncer() -> Result<PathBuf> {
         fs::remove_file(policy)?;
     }
     installed?;
-    found().context("PgBouncer is installed and not found")
+    found().context("cannot find PgBouncer after installing it")
 }
 
 /// Finds the latest installed PostgreSQL. Distributions install versions side by side, outside `PATH`.
@@ -354,13 +355,13 @@ pub(crate) fn mariadb() -> Result<PathBuf> {
         debian_packages(&["mariadb-server-core", "mariadb-client-core"])?;
     }
     let program = on_path("mariadb-install-db")?;
-    Ok(program.parent().context("mariadb-install-db is in no directory")?.to_owned())
+    Ok(program.parent().context("the path of mariadb-install-db has no parent directory")?.to_owned())
 }
 
 /// Returns the directory of the MongoDB server: the one on `PATH`, or else one installed from conda-forge.
 pub(crate) fn mongodb(target: &Path) -> Result<PathBuf> {
     match on_path(MONGODB.program) {
-        Ok(server) => Ok(server.parent().context("mongod is in no directory")?.to_owned()),
+        Ok(server) => Ok(server.parent().context("the path of mongod has no parent directory")?.to_owned()),
         Err(_) => conda_package(target, &MONGODB),
     }
 }
@@ -415,7 +416,7 @@ pub(crate) fn rsyslog(target: &Path) -> Result<PathBuf> {
 fn unpack(directory: &Path, packages: &[&str], program: &str) -> Result<()> {
     let script = r#"cd "$1" && apt-get download "$0" && dpkg-deb --extract "$0"_*.deb . && rm "$0"_*.deb"#;
     for package in packages {
-        let missing = || format!("{program} is missing, and Debian's package {package} cannot be unpacked");
+        let missing = || format!("{program} is missing, and the Debian package {package} cannot be unpacked");
         if rustix::process::geteuid().is_root() {
             update_debian_lists().with_context(missing)?;
         }
@@ -485,13 +486,13 @@ pub(crate) fn debian(target: &Path) -> Result<PathBuf> {
     if !exists("debootstrap", "--version") {
         debian_packages(&["debootstrap"])?;
     }
-    let system = fs::read_to_string("/etc/os-release").context("the release of this machine's Debian is not known")?;
+    let system = fs::read_to_string("/etc/os-release").context("cannot determine this machine's Debian release")?;
     let release = system.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
-    let release = release.context("/etc/os-release does not name a release of Debian")?;
+    let release = release.context("/etc/os-release does not specify a Debian release")?;
     // Install under a temporary name, so that a directory with the final name is always complete.
     let unfinished = target.join("debian.part");
     if unfinished.exists() {
-        fs::remove_dir_all(&unfinished).context("cannot remove an unfinished Debian")?;
+        fs::remove_dir_all(&unfinished).context("cannot remove an incomplete Debian installation")?;
     }
     // A private mount namespace cleans up debootstrap's mounts even if it is killed.
     let debootstrap = ["--mount", "debootstrap", "--variant=minbase", release];
@@ -503,7 +504,7 @@ pub(crate) fn debian(target: &Path) -> Result<PathBuf> {
 
 /// Installs conda-forge packages into a dedicated prefix.
 fn conda_forge(name: &'static str, directory: &Path, packages: &[&str]) -> Result<()> {
-    ensure!(exists("micromamba", "--version"), "{name} is missing, and micromamba, which would install it");
+    ensure!(exists("micromamba", "--version"), "{name} is missing, and installing it requires micromamba");
     Step::new(name, "micromamba")
         .args(["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"])
         .args([directory])
@@ -514,14 +515,14 @@ fn conda_forge(name: &'static str, directory: &Path, packages: &[&str]) -> Resul
 fn on_path(program: &str) -> Result<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     let found = env::split_paths(&path).map(|directory| directory.join(program)).find(|program| program.is_file());
-    found.with_context(|| format!("{program} is not on the search path"))
+    found.with_context(|| format!("{program} not found on PATH"))
 }
 
 /// Checks that a server can be traced. Servers are not dumpable, so this requires root and a system that allows ptrace.
 pub(crate) fn may_trace() -> Result<()> {
-    ensure!(rustix::process::geteuid().is_root(), "tracing a server takes root");
+    ensure!(rustix::process::geteuid().is_root(), "tracing a server requires root");
     let step = Step::new("strace", "strace").args(["-qq", "-e", "trace=none", "true"]);
-    ensure!(step.capture()?.0, "strace may not trace here");
+    ensure!(step.capture()?.0, "strace is not allowed to trace on this machine");
     Ok(())
 }
 
@@ -531,16 +532,16 @@ pub(crate) fn may_mount(target: &Path) -> Result<()> {
     fs::create_dir_all(&place)?;
     let mount = Step::new("mount", "mount").args(["-t", "tmpfs", "-o", "size=64k", "tmpfs"]).args([&place]);
     let (mounted, said) = mount.capture()?;
-    ensure!(mounted, "a tmpfs cannot be mounted here: {}", said.trim());
+    ensure!(mounted, "cannot mount a tmpfs on this machine: {}", said.trim());
     Step::new("mount", "umount").args([&place]).run()
 }
 
 /// Checks that a process can chroot and create PID and mount namespaces.
 pub(crate) fn may_change_root() -> Result<()> {
-    ensure!(rustix::process::geteuid().is_root(), "a clean Debian takes root");
-    let step = Step::new("own processes", "unshare").args(["--pid", "--fork", "--kill-child", "--mount-proc", "true"]);
+    ensure!(rustix::process::geteuid().is_root(), "the Debian chroot requires root");
+    let step = Step::new("namespaces", "unshare").args(["--pid", "--fork", "--kill-child", "--mount-proc", "true"]);
     let (may, said) = step.capture()?;
-    ensure!(may, "a program cannot have processes and mounts of its own here: {}", said.trim());
+    ensure!(may, "cannot create PID and mount namespaces on this machine: {}", said.trim());
     Ok(())
 }
 

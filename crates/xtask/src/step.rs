@@ -47,7 +47,7 @@ impl Step {
         let started = Instant::now();
         let status = self.command().status().with_context(|| format!("{}: cannot start {self}", self.name))?;
         if !status.success() {
-            bail!("{}: `{self}` ended with {status}", self.name);
+            bail!("{}: `{self}` failed with {status}", self.name);
         }
         say(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
     }
@@ -62,7 +62,7 @@ impl Step {
         let started = Instant::now();
         let (has_succeeded, printed) = step.capture()?;
         if !has_succeeded {
-            bail!("{}: `{self}` has failed:\n{printed}", self.name);
+            bail!("{}: `{self}` failed:\n{printed}", self.name);
         }
         say(format_args!("{}: ok, {} s", self.name, started.elapsed().as_secs()))
     }

@@ -65,18 +65,20 @@ pub(crate) fn record_of(message: pb::Record) -> Result<Record, Malformed> {
 }
 
 fn account_from(number: u64) -> Result<AccountId, Malformed> {
-    AccountId::from_number(number).ok_or(Malformed("an account id that is too long"))
+    AccountId::from_number(number).ok_or(Malformed("an account ID that is too long"))
 }
 
 fn address_from(bytes: &[u8]) -> Result<IpAddr, Malformed> {
     if let Ok(octets) = <[u8; 4]>::try_from(bytes) {
         return Ok(octets.into());
     }
-    <[u8; 16]>::try_from(bytes).map(IpAddr::from).map_err(|_| Malformed("an address of another length"))
+    <[u8; 16]>::try_from(bytes).map(IpAddr::from).map_err(|_| Malformed("an IP address of invalid length"))
 }
 
 fn tls_from(version: u32, cipher_suite: u32) -> Result<Option<TlsDetails>, Malformed> {
-    let number = |number: u32| u16::try_from(number).map_err(|_| Malformed("a number of TLS that is too large"));
+    let number = |number: u32| {
+        u16::try_from(number).map_err(|_| Malformed("a TLS version or cipher suite that is out of range"))
+    };
     let tls = TlsDetails { version: number(version)?, cipher_suite: number(cipher_suite)? };
     Ok(Some(tls).filter(|tls| tls.version != 0))
 }
@@ -128,7 +130,7 @@ fn members_from(members: Vec<pb::Member>) -> Result<Members, Malformed> {
 }
 
 fn value_from(value: pb::Value) -> Result<Value, Malformed> {
-    Ok(match value.kind.ok_or(Malformed("a member without a value"))? {
+    Ok(match value.kind.ok_or(Malformed("a field without a value"))? {
         ValueKind::Text(text) => Value::Text(text),
         ValueKind::Whole(whole) => Value::Whole(whole),
         ValueKind::Flag(flag) => Value::Flag(flag),

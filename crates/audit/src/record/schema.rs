@@ -6,7 +6,7 @@
     unreachable_pub,
     unused_qualifications,
     clippy::all,
-    reason = "generated; no message has a `Debug`, which would show names"
+    reason = "generated code; messages omit `Debug`, which would expose names"
 )]
 mod generated {
     include!(concat!(env!("OUT_DIR"), "/conclave.trail.v1.rs"));

@@ -174,7 +174,7 @@ impl Source<'_> {
                             error = &error as &dyn std::error::Error,
                             %node,
                             after = sequence,
-                            "records of the audit trail cannot be copied"
+                            "cannot read audit records for replication"
                         );
                         break;
                     }
@@ -339,7 +339,7 @@ fn read(cluster: &Barrier, node: NodeId, first: u64, sealed: &[u8]) -> Result<(H
 
 /// The reason why records from a peer were rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the records of node {node} from {first} on {}", fault(.why))]
+#[error("the records of node {node} starting at {first} {}", fault(.why))]
 pub struct Contradiction {
     /// The node that wrote the records.
     pub node: NodeId,
@@ -350,7 +350,7 @@ pub struct Contradiction {
 }
 
 fn fault(why: &Option<Damaged>) -> &'static str {
-    if why.is_some() { "cannot be read" } else { "do not continue those that were copied before" }
+    if why.is_some() { "cannot be read" } else { "do not continue the records copied earlier" }
 }
 
 impl Contradiction {

@@ -250,7 +250,7 @@ impl Eviction<'_> {
     fn read(&self, number: u64) -> io::Result<Records> {
         match self.retained.read(&self.round.store.terms.barrier, number) {
             Err(error) if is_damage(&error) => {
-                tracing::error!(%error, number, "a damaged file of retained audit records is dropped");
+                tracing::error!(%error, number, "dropping a damaged file of retained audit records");
                 Ok(Records::default())
             }
             records => records,

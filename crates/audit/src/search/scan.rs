@@ -89,7 +89,7 @@ impl<'a> Finding<'a> {
                 continue;
             }
             let Some(record) = pb::Record::decode(message).ok().and_then(|record| record_of(record).ok()) else {
-                tracing::warn!(node, sequence, "a record of the audit trail is of another version");
+                tracing::warn!(node, sequence, "skipping an audit record that this release cannot decode");
                 continue;
             };
             let place = Place { time: record.time, node, sequence };

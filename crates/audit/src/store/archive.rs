@@ -89,7 +89,7 @@ impl Archive {
                 Err(error) => {
                     tracing::error!(
                         error = &error as &dyn std::error::Error,
-                        "a part of the audit trail cannot be searched"
+                        "cannot open an audit archive file; its records will not be searched"
                     );
                     unreadable.push(name_of(number));
                 }

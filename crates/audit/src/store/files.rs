@@ -77,17 +77,17 @@ pub(crate) enum Archived {
 /// An error in opening the trail's files.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
-    #[error("the log of the audit trail cannot be opened")]
+    #[error("cannot open the audit log")]
     Log(#[from] LogError),
-    #[error("the log of the audit trail cannot be read")]
+    #[error("cannot read the audit log")]
     Read(#[source] io::Error),
-    #[error("entry {0} of the audit trail is damaged")]
+    #[error("audit log entry {0} is damaged")]
     Damaged(Index, #[source] Damaged),
-    #[error("the terms of the audit trail cannot be opened")]
+    #[error("cannot load the audit trail keys")]
     Terms(#[from] TermsError),
-    #[error("cannot use {}", .0.display())]
+    #[error("cannot access {}", .0.display())]
     Io(PathBuf, #[source] io::Error),
-    #[error("the disk has {free} bytes left, and the audit trail needs {needed}")]
+    #[error("the disk has {free} bytes free, but the audit trail needs {needed}")]
     Space { free: u64, needed: u64 },
 }
 
@@ -233,7 +233,7 @@ impl Store {
                 let (node, before) = (run.facts.node, run.before());
                 let known = catalog.head(node).filter(|head| head.sequence == before.sequence);
                 if known.is_some_and(|head| head != before) {
-                    tracing::error!(%node, first = run.facts.first, "records of the audit trail do not follow each other");
+                    tracing::error!(%node, first = run.facts.first, "the audit hash chain is broken");
                 }
                 catalog.add(Slot::Entry(index), run.facts, run.after());
                 if node == this {
@@ -287,7 +287,7 @@ impl Store {
                     index,
                     records,
                     aside = %aside.display(),
-                    "an entry of the audit trail is damaged, and its segment is kept there"
+                    "quarantined the segment of a damaged audit log entry"
                 );
                 self.purge(node, index + 1)?;
                 Ok(Archived::Damaged(records))
@@ -359,13 +359,13 @@ pub(crate) fn new_aside(dir: &Path) -> Result<PathBuf, OpenError> {
 /// An error in reading a run.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
-    #[error("the log of the audit trail cannot be read")]
+    #[error("cannot read the audit log")]
     Log(#[from] io::Error),
-    #[error("records of the audit trail are damaged")]
+    #[error("audit records are damaged")]
     Damaged(#[from] Damaged),
     #[error(transparent)]
     Archive(#[from] ArchiveError),
-    #[error("other records are in the place of some of the audit trail")]
+    #[error("the stored audit records do not match the catalog")]
     Other,
 }
 

@@ -20,13 +20,13 @@ const FILE_BYTES: u64 = 256 << 10;
 /// An error in loading or storing the trail's keys.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TermsError {
-    #[error("cannot use {}", .0.display())]
+    #[error("cannot access {}", .0.display())]
     Io(PathBuf, #[source] io::Error),
-    #[error("{} does not open with the keyring of this node", .0.display())]
+    #[error("cannot decrypt {} with this node's keyring", .0.display())]
     Open(PathBuf, #[source] OpenError),
-    #[error("{} is sealed under barrier term {}, which the keyring of this node does not have", .0.display(), .1)]
+    #[error("{} is encrypted under barrier term {}, which is missing from this node's keyring", .0.display(), .1)]
     Awaited(PathBuf, u32),
-    #[error("{} is of another node, or damaged", .0.display())]
+    #[error("{} is damaged or belongs to another node", .0.display())]
     Foreign(PathBuf),
 }
 
@@ -90,7 +90,7 @@ impl OwnTerms {
             // Adopt the new key only after it is durable: nothing may be encrypted under a key that could be lost.
             self.barrier.adopt(&next);
             *sealed_under = record_term(&sealed).unwrap_or(0);
-            tracing::info!(barrier_term = *sealed_under, "the terms of the audit trail are sealed anew");
+            tracing::info!(barrier_term = *sealed_under, "rewrapped the audit trail keys");
         }
         Ok(*sealed_under)
     }
@@ -102,7 +102,7 @@ fn name(node: NodeId) -> [u8; 8] {
 
 fn read(path: &Path) -> io::Result<Option<(NodeId, Vec<u8>)>> {
     let bytes = match fs::metadata(path) {
-        Ok(metadata) if metadata.len() > FILE_BYTES => return Err(io::Error::other("the file is too long")),
+        Ok(metadata) if metadata.len() > FILE_BYTES => return Err(io::Error::other("the file is too large")),
         Ok(_) => fs::read(path)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),

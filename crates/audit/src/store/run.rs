@@ -265,11 +265,11 @@ impl std::fmt::Debug for Run {
 /// The reason why a stored run is unreadable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Damaged {
-    #[error("records cannot be opened")]
+    #[error("cannot decrypt the records")]
     Open(#[from] OpenError),
-    #[error("records do not have the form of a run")]
+    #[error("the records are malformed")]
     Malformed,
-    #[error("records cannot be unpacked")]
+    #[error("cannot decompress the records")]
     Packed,
 }
 

@@ -425,7 +425,7 @@ impl Trail for NodeTrail {
                 inner.find(&search)
             };
             let found = tasks::blocking(find).await;
-            found.unwrap_or_else(|_| Err(Unavailable("the search was cut off".to_owned())))
+            found.unwrap_or_else(|_| Err(Unavailable("the search was aborted".to_owned())))
         })
     }
 
@@ -437,7 +437,7 @@ impl Trail for NodeTrail {
             // The round in progress may already have polled a member, so wait for a complete one.
             let whole_round = async { rounds.changed().await.is_ok() && rounds.changed().await.is_ok() };
             if has_peers && tokio::time::timeout(COPY_ROUND_TIMEOUT, whole_round).await != Ok(true) {
-                tracing::warn!("a member responds slowly, so its newest audit records are left to the next backup");
+                tracing::warn!("a member is responding slowly; its newest audit records will be in the next backup");
             }
             inner.committer.flush().durable().await?;
             Ok(ExportSource {
@@ -496,7 +496,8 @@ impl Inner {
     }
 
     fn store_or_why(&self) -> Result<Arc<Store>, Unavailable> {
-        let why = || self.committer.unavailable().unwrap_or_else(|| Unavailable("the node stops".to_owned()));
+        let why =
+            || self.committer.unavailable().unwrap_or_else(|| Unavailable("the node is shutting down".to_owned()));
         self.store().ok_or_else(why)
     }
 
@@ -504,7 +505,7 @@ impl Inner {
     fn keep(&self) {
         // Serving requests takes priority over archiving.
         if let Err(error) = rustix::process::nice(NICE) {
-            tracing::debug!(%error, "the keeper of the audit trail has the usual priority");
+            tracing::debug!(%error, "cannot lower the priority of the audit maintenance thread");
         }
         let mut is_closing = self.is_closing.lock().unwrap_or_else(PoisonError::into_inner);
         while !*is_closing {
@@ -528,14 +529,17 @@ impl Inner {
         }
         let Some(store) = self.store() else { return };
         if let Err(error) = store.terms.renew() {
-            tracing::warn!(error = &error as &dyn std::error::Error, "the audit trail keeps an older barrier term");
+            tracing::warn!(
+                error = &error as &dyn std::error::Error,
+                "cannot rewrap the audit trail keys under the active barrier term"
+            );
         }
         self.look_at_notes(&store, Instant::now());
         if let Err(error) = self.archive(&store) {
-            tracing::warn!(error = error_line(&error), "older records of the audit trail stay in its log");
+            tracing::warn!(error = error_line(&error), "cannot archive audit records; they remain in the log");
         }
         if let Err(error) = self.apply_retention(&store) {
-            tracing::warn!(%error, "the oldest records of the audit trail cannot be deleted");
+            tracing::warn!(%error, "cannot delete the oldest audit records");
         }
     }
 
@@ -597,7 +601,7 @@ impl Inner {
             drop(self.committer.add(&self.event("conclave:AuditTrailFull")));
         }
         for (owner, records) in report.evicted {
-            tracing::warn!(?owner, records, "the audit trail is full, and records were evicted before they expired");
+            tracing::warn!(?owner, records, "the audit trail is full; evicted records before they expired");
             drop(self.committer.add(&self.eviction(owner, records)));
         }
         result
@@ -640,7 +644,7 @@ impl Inner {
                 }
             };
             let (error, aside) = (error_line(&error), aside.display());
-            tracing::error!(error, %aside, "files of the audit trail were damaged, and are kept there");
+            tracing::error!(error, %aside, "quarantined damaged audit trail files");
             self.open_store()
         });
         match result {
@@ -650,14 +654,14 @@ impl Inner {
                 let (line, term) = (error_line(&error), error.awaited_term());
                 let why = match term {
                     Some(term) => Unavailable(format!(
-                        "its audit trail waits for barrier term {term}, which its keyring does not have"
+                        "its audit trail is waiting for barrier term {term}, which is missing from its keyring"
                     )),
                     None => reason(&error.into()),
                 };
                 // Files that only lack a barrier term are intact and need no extra space.
                 self.needs_space.fetch_or(term.is_none(), Ordering::Relaxed);
                 if self.committer.unavailable().as_ref() != Some(&why) {
-                    tracing::error!(error = line, "the audit trail cannot be opened");
+                    tracing::error!(error = line, "cannot open the audit trail");
                 }
                 self.committer.stay_unavailable(why);
             }
@@ -673,7 +677,7 @@ impl Inner {
 
     /// Adds an `AuditGap` record for `missing` lost records.
     fn tell_of_gap(&self, missing: u64) {
-        tracing::warn!(missing, "the audit trail goes on with a gap");
+        tracing::warn!(missing, "the audit trail has a gap");
         // Nothing waits for this record.
         drop(self.committer.add(&self.gap(missing)));
     }
@@ -770,7 +774,12 @@ impl Inner {
     fn pass(&self, facts: &Facts, error: &ReadError) {
         let (first, last) = (facts.first, facts.last());
         if self.passed.lock().unwrap_or_else(PoisonError::into_inner).insert(first) {
-            tracing::error!(error = error_line(error), first, last, "no sink gets records that are damaged");
+            tracing::error!(
+                error = error_line(error),
+                first,
+                last,
+                "skipping damaged audit records; sinks will not receive them"
+            );
         }
     }
 
@@ -825,7 +834,7 @@ impl Inner {
                 Ok(None) => {}
                 // Damaged records are lost, and `audit verify` reports them. Any other error may be transient.
                 Err(error) if error.is_damage() => {
-                    tracing::error!(error = error_line(&error), "a part of the audit trail is left out");
+                    tracing::error!(error = error_line(&error), "skipping damaged audit records in a search");
                 }
                 Err(error) => return Err(unreadable(&error)),
             }
@@ -854,7 +863,7 @@ fn bytes_in(dir: &Path) -> u64 {
 }
 
 fn unreadable(error: &(dyn std::error::Error + 'static)) -> Unavailable {
-    tracing::error!(error = error_line(error), "the audit trail cannot be read");
+    tracing::error!(error = error_line(error), "cannot read the audit trail");
     Unavailable("its audit trail cannot be read".to_owned())
 }
 

@@ -130,7 +130,7 @@ impl<'a> Chain<'a> {
                 Ok(Some(run)) => run,
                 Ok(None) => return Ok(self.check_end()),
                 Err(error) => {
-                    tracing::error!(%error, node = %self.node, after = last, "records cannot be read");
+                    tracing::error!(%error, node = %self.node, after = last, "cannot read audit records during verification");
                     return Ok(Err(self.fault(last + 1, "the records cannot be read")));
                 }
             };
@@ -154,7 +154,7 @@ impl<'a> Chain<'a> {
             None => self.check_start(run.facts.first),
             Some(head) if head == before => {}
             Some(head) if head.sequence == before.sequence => {
-                return Err(self.fault(head.sequence + 1, "the record does not follow the one before it"));
+                return Err(self.fault(head.sequence + 1, "the record's hash does not chain to the previous record"));
             }
             // Continue after an explained gap, so that it cannot hide later tampering.
             Some(head) if self.is_evicted(head.sequence + 1, before.sequence) => {}
@@ -242,7 +242,7 @@ impl<'a> Chain<'a> {
         let Some(anchor) = self.anchors.get(&head.sequence) else { return Ok(()) };
         if anchor.head != head {
             let first = self.anchored.1.max(self.first.saturating_sub(1)) + 1;
-            return Err(self.fault(first, "a record from here on is not the one that was anchored"));
+            return Err(self.fault(first, "a record at or after this one does not match its anchor"));
         }
         self.anchored = (self.anchored.0 + 1, head.sequence);
         Ok(())

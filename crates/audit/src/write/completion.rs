@@ -77,7 +77,7 @@ impl Drop for Promise {
 }
 
 fn ended() -> Unavailable {
-    Unavailable("the audit trail has ended".to_owned())
+    Unavailable("the audit trail is closed".to_owned())
 }
 
 #[cfg(test)]

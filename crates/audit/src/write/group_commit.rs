@@ -530,7 +530,7 @@ impl Committer {
 
     /// Fails all waiters and rejects records until the log is reopened.
     fn fail(&self, error: &io::Error, promise: Promise) {
-        tracing::error!(error = error as &dyn std::error::Error, "the audit trail cannot be written");
+        tracing::error!(error = error as &dyn std::error::Error, "cannot write the audit trail");
         let why = reason(error);
         let mut state = self.lock();
         let open = std::mem::take(&mut state.open);
@@ -556,7 +556,7 @@ impl Tail {
 /// Converts an I/O error to a reason that is safe to show clients: it contains no local paths.
 pub(crate) fn reason(error: &io::Error) -> Unavailable {
     let why = match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "the disk of its audit trail is full",
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "its audit trail disk is full",
         _ => "its audit trail cannot be written",
     };
     Unavailable(why.to_owned())

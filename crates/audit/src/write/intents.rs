@@ -136,6 +136,6 @@ impl Unfinished {
 
 impl std::fmt::Debug for Unfinished {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Unfinished({} requests)", self.0.len())
+        write!(f, "PendingIntents({} requests)", self.0.len())
     }
 }

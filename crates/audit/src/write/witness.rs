@@ -175,7 +175,7 @@ impl Witness {
                 missing.is_written = log.add_witnessed(&missing.requests.frames());
             }
             if now >= missing.came + REQUEST_TIME && !missing.requests.is_empty() {
-                tracing::warn!(node = %missing.node, "this node records requests that a peer has begun and not ended");
+                tracing::warn!(node = %missing.node, "recording unfinished requests on behalf of a peer");
                 log.add_unfinished(std::mem::take(&mut missing.requests));
             }
             !missing.requests.is_empty()
@@ -198,7 +198,7 @@ impl Witness {
             missing[at].came = came;
             let frames = cluster.open(SealedKind::AuditBeginnings, &place(node, mark.open), &sealed);
             if let Err(error) = frames.map_err(Damaged::from).and_then(|frames| missing[at].requests.read(&frames)) {
-                tracing::error!(%node, %error, "requests that a peer has begun cannot be read");
+                tracing::error!(%node, %error, "cannot read a peer's intent records");
             }
         }
         missing.iter_mut().for_each(|missing| missing.earliest = missing.requests.earliest());

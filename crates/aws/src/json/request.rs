@@ -28,9 +28,7 @@ pub(crate) fn read(body: &[u8], message: &Message, input: &mut dyn Input) -> Res
         let what = match error.classify() {
             Category::Eof if body.trim_ascii().is_empty() => return empty(),
             Category::Eof => "The request body ends in the middle of its JSON",
-            Category::Data => {
-                "The request body has a member that comes twice or is not of the type that the API defines"
-            }
+            Category::Data => "The request body has a duplicate field or a field of the wrong type",
             Category::Syntax | Category::Io => "The request body is not valid JSON",
         };
         let text = format!("{what} (line {}, column {}).", error.line(), error.column());
@@ -104,7 +102,7 @@ impl<'de> Visitor<'de> for Object<'_> {
                 continue;
             };
             if slot.is_some() {
-                return Err(A::Error::custom("a member came twice"));
+                return Err(A::Error::custom("duplicate field"));
             }
             members.next_value_seed(Member { field, slot })?;
         }
@@ -191,7 +189,7 @@ impl<'de> Visitor<'de> for Member<'_> {
 }
 
 fn message_of<E: Error>(field: &Field) -> Result<&'static Message, E> {
-    field.message.ok_or_else(|| E::custom("no structure"))
+    field.message.ok_or_else(|| E::custom("the field has no message type"))
 }
 
 struct Objects<'a> {
@@ -234,7 +232,7 @@ impl Visitor<'_> for Whole {
     type Value = i64;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a whole number")
+        f.write_str("an integer")
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<i64, E> {
@@ -251,7 +249,7 @@ impl Visitor<'_> for Whole {
         if number.fract() != 0.0 || number.abs() > EXACT {
             return Err(E::invalid_value(Unexpected::Float(number), &self));
         }
-        #[expect(clippy::cast_possible_truncation, reason = "whole and within 53 bits")]
+        #[expect(clippy::cast_possible_truncation, reason = "the value is integral and fits in 53 bits")]
         let whole = number as i64;
         Ok(whole)
     }
@@ -286,7 +284,7 @@ impl Visitor<'_> for Seconds {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "within 48 bits, and no less than 0"
+            reason = "the value is non-negative and fits in 48 bits"
         )]
         let millis = (seconds * 1_000.0).round() as u64;
         Ok(Timestamp::from_millis(millis))
@@ -307,7 +305,7 @@ impl<'de> Visitor<'de> for TextMap {
         let mut map = BTreeMap::new();
         while let Some((key, value)) = pairs.next_entry()? {
             if map.insert(key, value).is_some() {
-                return Err(A::Error::custom("a key came twice"));
+                return Err(A::Error::custom("duplicate key"));
             }
         }
         Ok(map)

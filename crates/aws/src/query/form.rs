@@ -26,7 +26,7 @@ pub(crate) fn named(form: &[u8]) -> Result<Named, ApiError> {
 fn once(form: &[u8], name: &str) -> Result<String, ApiError> {
     let mut values = pairs(form).filter(|(given, _)| *given == name.as_bytes()).map(|(_, value)| value);
     let (Some(value), None) = (values.next(), values.next()) else {
-        return Err(malformed(format!("The request needs the parameter {name} once.")));
+        return Err(malformed(format!("The request must have the parameter {name} exactly once.")));
     };
     decoded(value).map(Cow::into_owned)
 }
@@ -66,7 +66,7 @@ fn pairs(form: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
 /// Decodes form encoding strictly, rejecting a `%` without two hex digits and invalid UTF-8. The result may be a
 /// secret: it is zeroized here on failure, and must be zeroized by the caller otherwise.
 fn decoded(text: &[u8]) -> Result<Cow<'_, str>, ApiError> {
-    let broken = || malformed("The request has a parameter that is not encoded as a form, or is not UTF-8.");
+    let broken = || malformed("The request has a parameter that is not valid form encoding or not UTF-8.");
     if !text.iter().any(|byte| matches!(byte, b'%' | b'+')) {
         return str::from_utf8(text).map(Cow::Borrowed).map_err(|_| broken());
     }

@@ -36,11 +36,11 @@ pub(super) struct Tree<'a> {
 /// An error decoding parameters. The messages never echo the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Unfit {
-    #[error("The request has a parameter whose name is none.")]
+    #[error("The request has a parameter with an invalid name.")]
     Name,
-    #[error("The request has a parameter twice.")]
+    #[error("The request has a duplicate parameter.")]
     Twice,
-    #[error("The request has a parameter that is not of the type that the API defines.")]
+    #[error("The request has a parameter of the wrong type.")]
     Type,
 }
 

@@ -52,7 +52,7 @@ impl<'a> Authorization<'a> {
                 _ => return Err(incomplete("The Authorization header has an unknown parameter.")),
             };
             if slot.replace(value).is_some() {
-                return Err(incomplete("The Authorization header has a parameter twice."));
+                return Err(incomplete("The Authorization header has a duplicate parameter."));
             }
         }
         let required = |value: Option<&'a str>, text| value.filter(|v| !v.is_empty()).ok_or_else(|| incomplete(text));
@@ -72,7 +72,7 @@ impl<'a> Authorization<'a> {
         let signed_headers: Vec<&str> = signed_headers.split(';').collect();
         let lower = signed_headers.iter().all(|name| !name.bytes().any(|b| b.is_ascii_uppercase()));
         if !lower || !signed_headers.is_sorted_by(|a, b| a < b) {
-            return Err(incomplete("'SignedHeaders' must be lower-case names in order, each once."));
+            return Err(incomplete("'SignedHeaders' must be a sorted list of unique lowercase header names."));
         }
         Ok(Self { access_key, date, region, service, signed_headers, signature: lower_hex(signature)? })
     }

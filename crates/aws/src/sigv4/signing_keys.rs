@@ -85,7 +85,7 @@ fn derived(name: &KeyName, secret: &[u8]) -> SecretBytes {
 }
 
 pub(super) fn hmac_sha256(key: &[u8], message: &[u8]) -> Zeroizing<[u8; 32]> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
+    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length");
     mac.update(message);
     Zeroizing::new(mac.finalize().into_bytes().into())
 }

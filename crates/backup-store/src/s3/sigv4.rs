@@ -102,7 +102,7 @@ impl<'a> Signed<'a> {
 }
 
 fn hmac_sha256(key: &[u8], message: &str) -> Zeroizing<Vec<u8>> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
+    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length");
     mac.update(message.as_bytes());
     Zeroizing::new(mac.finalize().into_bytes().to_vec())
 }

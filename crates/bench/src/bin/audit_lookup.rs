@@ -59,10 +59,10 @@ async fn main() -> Result<()> {
             break archived;
         }
     };
-    ensure!(archived > 0, "nothing is archived");
+    ensure!(archived > 0, "no records were archived");
     let each = trail.archive_bytes() as f64 / archived as f64;
     let verdict = verdict(each <= RECORD_BAR);
-    say(format_args!("{archived} of them are in the archive, at {each:.1} bytes each (bar {RECORD_BAR}){verdict}"))?;
+    say(format_args!("{archived} archived, at {each:.1} bytes each (target {RECORD_BAR}){verdict}"))?;
 
     let once = |lookup: u64| user_of_one_record(lookup * (args.records / args.lookups));
     measure(&trail, &args, "by principal", |lookup| Attribute::Username(user(lookup % USERS))).await?;
@@ -76,7 +76,7 @@ fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
 }
 
 const fn verdict(is_good: bool) -> &'static str {
-    if is_good { "" } else { "  BEYOND THE BAR" }
+    if is_good { "" } else { "  MISSED TARGET" }
 }
 
 fn now() -> Timestamp {
@@ -123,7 +123,7 @@ fn drawn(name: &str, letters: usize) -> String {
 
 /// Writes records of secret reads, one per millisecond up to the present. Some are by principals that appear only once.
 async fn fill(trail: &NodeTrail, args: &Args) -> Result<()> {
-    let account = AccountId::from_number(123_456_789_012).context("no account")?;
+    let account = AccountId::from_number(123_456_789_012).context("invalid account ID")?;
     let mut random = fastrand::Rng::with_seed(7);
     let first = now().as_millis().saturating_sub(args.records);
     let process = random.u64(..);
@@ -204,15 +204,13 @@ async fn measure(trail: &NodeTrail, args: &Args, what: &str, attribute: impl Fn(
         let began = Instant::now();
         let found = first_page(trail, attribute(lookup)).await?;
         times.push(began.elapsed());
-        ensure!(found > 0, "a lookup {what} has found nothing");
+        ensure!(found > 0, "a lookup {what} found nothing");
     }
     times.sort_unstable();
     let at = |percent: usize| times.get(times.len() * percent / 100).map_or(0.0, |time| time.as_secs_f64() * 1_000.0);
     let (lookups, half, most) = (times.len(), at(50), at(95));
     let verdict = verdict(most <= LOOKUP_BAR);
-    say(format_args!(
-        "{what}: half of {lookups} lookups within {half:.1} ms, 95 % within {most:.1} ms (bar {LOOKUP_BAR}){verdict}"
-    ))
+    say(format_args!("{what}: {lookups} lookups, p50 {half:.1} ms, p95 {most:.1} ms (target {LOOKUP_BAR}){verdict}"))
 }
 
 /// Finds a page of the newest events with `attribute` and returns their number. Continues a search that stops early.

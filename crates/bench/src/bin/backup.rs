@@ -69,7 +69,7 @@ fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
 }
 
 const fn verdict(is_good: bool) -> &'static str {
-    if is_good { "" } else { "  BEYOND THE BAR" }
+    if is_good { "" } else { "  MISSED TARGET" }
 }
 
 async fn run(args: &Args) -> Result<()> {
@@ -90,7 +90,7 @@ async fn run(args: &Args) -> Result<()> {
         Ok(())
     };
     let ((), alone) = writers.during(pause).await?;
-    say(format_args!("{} secrets are there, and {alone:.0} more are written each second", args.secrets))?;
+    say(format_args!("{} secrets stored; baseline {alone:.0} writes/s", args.secrets))?;
 
     let place = tempfile::tempdir()?;
     for _ in 0..args.backups {
@@ -98,10 +98,10 @@ async fn run(args: &Args) -> Result<()> {
         let Made { secrets, bytes, seconds, grown } = made;
         say(format_args!("{secrets} secrets: {seconds:.1} s{}", verdict(seconds <= secrets * SECONDS_BAR)))?;
         let is_small = args.value_bytes != 256 || bytes <= secrets * BYTES_BAR;
-        say(format_args!("  {:.0} MB, {:.0} bytes a secret{}", bytes / 1e6, bytes / secrets, verdict(is_small)))?;
-        say(format_args!("  a node grew by {:.0} MB{}", grown / 1e6, verdict(grown <= MEMORY_BAR)))?;
+        say(format_args!("  {:.0} MB, {:.0} bytes per secret{}", bytes / 1e6, bytes / secrets, verdict(is_small)))?;
+        say(format_args!("  peak node memory growth {:.0} MB{}", grown / 1e6, verdict(grown <= MEMORY_BAR)))?;
         let part = writes / alone;
-        say(format_args!("  {writes:.0} writes a second, {part:.2} of the others{}", verdict(part >= WRITES_BAR)))?;
+        say(format_args!("  {writes:.0} writes/s, {part:.2} of baseline{}", verdict(part >= WRITES_BAR)))?;
     }
     drop(writers);
     if let Some(megabytes) = args.pipe {
@@ -145,7 +145,7 @@ impl Writers {
         let (before, began) = (self.written.load(Ordering::Relaxed), Instant::now());
         let done = done.await?;
         let written = self.written.load(Ordering::Relaxed) - before;
-        ensure!(written > 0, "nothing was written meanwhile");
+        ensure!(written > 0, "no writes completed during the measurement");
         Ok((done, written as f64 / began.elapsed().as_secs_f64()))
     }
 }
@@ -182,12 +182,12 @@ async fn backup(cluster: &Cluster, place: &Path) -> Result<Made> {
 fn through_pipe(cluster: &Cluster, each_second: f64) -> Result<f64> {
     let mut command = cluster.conclave(["backup", "create", "--to", "-"]).command();
     let mut process = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
-    let mut pipe = process.stdout.take().context("the command has no output")?;
+    let mut pipe = process.stdout.take().context("the command has no stdout")?;
     let (mut piece, mut bytes, began) = (vec![0; 64 << 10], 0.0, Instant::now());
     loop {
         let read = pipe.read(&mut piece)?;
         if read == 0 {
-            ensure!(process.wait()?.success(), "the backup has failed after {bytes} bytes");
+            ensure!(process.wait()?.success(), "the backup failed after {bytes} bytes");
             return Ok(bytes);
         }
         bytes += read as f64;

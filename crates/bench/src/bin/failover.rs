@@ -84,7 +84,7 @@ async fn run(args: &Args) -> Result<()> {
         Output::Text => {
             show(line("median", "", summary(&failovers, median)))?;
             show(line("most", "", summary(&failovers, most)))?;
-            show("ms; put and get from the kill of the leader, listens and serves from the start of the killed node")
+            show("times in ms; put and get count from killing the leader, listens and serves from restarting it")
         }
         Output::Json => show(format_args!("{:#}", report(&failovers))),
     }

@@ -55,13 +55,10 @@ async fn main() -> Result<()> {
 async fn run(args: &Args) -> Result<()> {
     let mut subjects = Vec::new();
     for scale in SCALES {
-        say(format_args!("a cluster with {} users", usize::from(args.size) * scale))?;
+        say(format_args!("creating a cluster with {} users", usize::from(args.size) * scale))?;
         subjects.push(Subject::new(usize::from(args.size), scale).await?);
     }
-    say(format_args!(
-        "{:<54} {:>9} {:>9} {:>6} {:>7}",
-        "ms of processor time for each call", "1x", "10x", "ratio", "needed"
-    ))?;
+    say(format_args!("{:<54} {:>9} {:>9} {:>6} {:>7}", "CPU ms per call", "1x", "10x", "ratio", "needed"))?;
     let operations = subjects.iter().map(|subject| subject.operations.len()).min().unwrap_or(0);
     for number in 0..operations {
         measure(&mut subjects, number, args).await?;
@@ -109,7 +106,7 @@ impl Subject {
         let everything = [("UserName", "reader"), ("PolicyName", "all"), ("PolicyDocument", EVERYTHING)];
         caller.ask(&Call::iam("PutUserPolicy", &everything)).await?;
         let key = caller.ask(&Call::kms("CreateKey", &json!({}))).await?.json()?;
-        let key = key["KeyMetadata"]["KeyId"].as_str().context("a key has an id")?.to_owned();
+        let key = key["KeyMetadata"]["KeyId"].as_str().context("CreateKey returned no key ID")?.to_owned();
         caller.ask(&Call::iam("CreateGroup", &[("GroupName", "all")])).await?;
         let policy = Call::iam("CreatePolicy", &[("PolicyName", "shared"), ("PolicyDocument", EVERYTHING)]);
         let policy = caller.ask(&policy).await?.element("Arn")?.to_owned();
@@ -124,8 +121,8 @@ impl Subject {
 
     /// Runs an operation `times` times and returns the node's mean CPU time per run.
     async fn ask(&mut self, number: usize, times: u16) -> Result<Duration> {
-        let operation = self.operations.get(number).context("there is no such operation")?;
-        let caller = self.callers.get_mut(operation.caller).context("there is no such caller")?;
+        let operation = self.operations.get(number).context("no such operation")?;
+        let caller = self.callers.get_mut(operation.caller).context("no such caller")?;
         let before = run_time(self.pid)?;
         for _ in 0..times {
             for call in &operation.calls {
@@ -225,7 +222,7 @@ fn operations(count: usize, scale: usize, key: &str, policy: &str, markers: &Mar
     let put = json!({"SecretId": secret, "Tags": [{"Key": "a", "Value": "b"}]});
     vec![
         Operation {
-            what: "ListSecrets, words of 1 and 10 filter values",
+            what: "ListSecrets, word search with 1 and 10 filter values",
             needed: 10.0,
             caller: ROOT,
             calls: vec![Call::secrets("ListSecrets", &wordy)],
@@ -243,7 +240,7 @@ fn operations(count: usize, scale: usize, key: &str, policy: &str, markers: &Mar
             READER,
             Call::secrets("BatchGetSecretValue", &json!({"SecretIdList": batch})),
         ),
-        one("Encrypt, allowed by a policy beside grants", READER, Call::kms("Encrypt", &encrypt)),
+        one("Encrypt, allowed by a policy, user has grants", READER, Call::kms("Encrypt", &encrypt)),
         one("Encrypt, allowed by one of the grants", GRANTED, Call::kms("Encrypt", &encrypt)),
         one("TagResource", ROOT, Call::secrets("TagResource", &put)),
         one("ListUsers, last page", ROOT, page("ListUsers", &[], markers.users.as_ref())),
@@ -254,7 +251,7 @@ fn operations(count: usize, scale: usize, key: &str, policy: &str, markers: &Mar
             page("ListEntitiesForPolicy", &[("PolicyArn", policy)], markers.holders.as_ref()),
         ),
         one("ListVirtualMFADevices, last page", ROOT, page("ListVirtualMFADevices", &[], markers.devices.as_ref())),
-        one("GetPolicy of a policy that all users have", ROOT, Call::iam("GetPolicy", &[("PolicyArn", policy)])),
+        one("GetPolicy of a policy attached to all users", ROOT, Call::iam("GetPolicy", &[("PolicyArn", policy)])),
         one("GetAccountSummary", ROOT, Call::iam("GetAccountSummary", &[])),
         Operation {
             what: "CreateUser and DeleteUser",
@@ -277,9 +274,9 @@ async fn measure(subjects: &mut [Subject], number: usize, args: &Args) -> Result
         }
     }
     let medians: Vec<f64> = times.into_iter().map(median).collect();
-    let [small, large] = medians[..] else { bail!("there are two clusters") };
+    let [small, large] = medians[..] else { bail!("expected two clusters") };
     let operation = subjects.first().and_then(|subject| subject.operations.get(number));
-    let Operation { what, needed, .. } = operation.context("there is no such operation")?;
+    let Operation { what, needed, .. } = operation.context("no such operation")?;
     let ratio = large / small;
     let verdict = if ratio <= needed * TOLERANCE { "" } else { "  GROWS TOO FAST" };
     say(format_args!("{what:<54} {small:>9.2} {large:>9.2} {ratio:>6.2} {needed:>7}{verdict}"))
@@ -296,7 +293,7 @@ fn run_time(pid: u32) -> Result<Duration> {
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
         // Skip threads that have exited since the listing.
         let Ok(times) = fs::read_to_string(thread?.path().join("schedstat")) else { continue };
-        nanoseconds += times.split_whitespace().next().context("the system does not tell")?.parse::<u64>()?;
+        nanoseconds += times.split_whitespace().next().context("schedstat is empty")?.parse::<u64>()?;
     }
     Ok(Duration::from_nanos(nanoseconds))
 }

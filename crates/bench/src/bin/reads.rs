@@ -113,7 +113,7 @@ async fn run(args: &Args) -> Result<()> {
         ratios.push(two / one);
     }
     let (ratio, bar) = (median(ratios), pair.bar);
-    let verdict = if ratio >= bar { "" } else { "  BELOW THE BAR" };
+    let verdict = if ratio >= bar { "" } else { "  MISSED TARGET" };
     let mut out = std::io::stdout().lock();
     writeln!(
         out,
@@ -121,22 +121,22 @@ async fn run(args: &Args) -> Result<()> {
         args.value_bytes, args.clients, args.pairs, args.seconds
     )?;
     writeln!(out, "{:<32} {:>8.0} /s", pair.usual.what, median(usual))?;
-    writeln!(out, "{:<32} {:>8.0} /s, {ratio:.3} of that (bar {bar}){verdict}", pair.other.what, median(other))?;
+    writeln!(out, "{:<32} {:>8.0} /s, {ratio:.3} of baseline (target {bar}){verdict}", pair.other.what, median(other))?;
     Ok(())
 }
 
 async fn keys(cluster: &Cluster, args: &Args) -> Result<Pair> {
     let clients = cluster.ids()?.iter().map(|id| cluster.secrets(*id)).collect::<Result<Vec<_>>>()?;
-    let kms = cluster.signed(*cluster.ids()?.first().context("there is no node")?)?.kms();
+    let kms = cluster.signed(*cluster.ids()?.first().context("the cluster has no nodes")?)?.kms();
     let created = kms.call("CreateKey", &json!({})).await?;
     ensure!(created.status.is_success(), "{}", created.body);
     let created = created.json()?;
-    let key = created["KeyMetadata"]["KeyId"].as_str().context("a key has an id")?;
+    let key = created["KeyMetadata"]["KeyId"].as_str().context("CreateKey returned no key ID")?;
     fill(&clients, args, "default", None).await?;
     fill(&clients, args, "customer", Some(key)).await?;
     Ok(Pair {
         usual: Way { what: "the default key", group: "default", clients: clients.clone() },
-        other: Way { what: "a customer's key", group: "customer", clients },
+        other: Way { what: "a customer managed key", group: "customer", clients },
         bar: 0.95,
     })
 }
@@ -173,7 +173,7 @@ async fn make_user(identity: &Identity) -> Result<()> {
             policy_document: document,
             ..Default::default()
         };
-        let made = identity.create_policy(request).await?.policy.context("a policy was made")?;
+        let made = identity.create_policy(request).await?.policy.context("CreatePolicy returned no policy")?;
         let attach = AttachUserPolicyRequest { user_name: user_name.clone(), policy_arn: made.arn };
         identity.attach_user_policy(attach).await?;
     }

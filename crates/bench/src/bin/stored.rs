@@ -75,7 +75,7 @@ fn say(line: std::fmt::Arguments<'_>) -> Result<()> {
 }
 
 fn verdict(figure: usize, allowed: f64) -> &'static str {
-    if figure as f64 <= allowed { "" } else { "  BEYOND THE BAR" }
+    if figure as f64 <= allowed { "" } else { "  MISSED TARGET" }
 }
 
 async fn memory(args: &Args) -> Result<()> {
@@ -129,8 +129,8 @@ async fn memory(args: &Args) -> Result<()> {
     let grown = resident(pid)?.saturating_sub(before);
     let allowed = text as f64 * BAR;
     say(format_args!(
-        "{} managed policies of {} versions and {} secrets with policies: {} MB of text, and the node grew by {} MB: \
-         {:.2} times the text{}",
+        "{} managed policies with {} versions each and {} secrets with policies: {} MB of text, and the node grew \
+         by {} MB: {:.2} times the text{}",
         args.policies,
         limits::POLICY_VERSIONS,
         args.secrets,
@@ -171,16 +171,16 @@ async fn disk(args: &Args) -> Result<()> {
     cluster.conclave(["cluster", "snapshot"]).run()?.success()?;
     let empty = size(&state)?;
     let allowed = empty as f64 * BAR;
-    say(format_args!("the files of the state of an empty cluster take {} kB", empty / 1_000))?;
+    say(format_args!("state files of an empty cluster: {} kB", empty / 1_000))?;
 
     fill(&root, (0..args.deleted).map(create).collect()).await?;
     cluster.conclave(["cluster", "snapshot"]).run()?.success()?;
-    say(format_args!("with {} secrets they take {} kB", args.deleted, size(&state)? / 1_000))?;
+    say(format_args!("with {} secrets: {} kB", args.deleted, size(&state)? / 1_000))?;
     let delete =
         |number| Call::secrets("DeleteSecret", &json!({"SecretId": name(number), "ForceDeleteWithoutRecovery": true}));
     fill(&root, (0..args.deleted).map(delete).collect()).await?;
     let listed = Caller::new(&root).await?.ask(&Call::secrets("ListSecrets", &json!({}))).await?.json()?;
-    anyhow::ensure!(listed["SecretList"].as_array().is_some_and(Vec::is_empty), "there are secrets left");
+    anyhow::ensure!(listed["SecretList"].as_array().is_some_and(Vec::is_empty), "some secrets were not deleted");
 
     let deleted = Instant::now();
     let left = loop {
@@ -191,7 +191,7 @@ async fn disk(args: &Args) -> Result<()> {
         tokio::time::sleep(GLANCE).await;
     };
     say(format_args!(
-        "{} s after the last secret was deleted they take {} kB: {:.1} times those of the empty cluster{}",
+        "{} s after the last deletion: {} kB, {:.1} times the size in the empty cluster{}",
         deleted.elapsed().as_secs(),
         left / 1_000,
         left as f64 / empty as f64,

@@ -21,7 +21,7 @@ pub(crate) fn run(
         block_on(async { Ok(connect(connection)?.console().create_console_link(CreateConsoleLinkRequest {}).await?) })?;
     if wants_fingerprint {
         let fingerprint =
-            made.fingerprint.as_deref().with_context(|| format!("the console at {} has no TLS", made.url))?;
+            made.fingerprint.as_deref().with_context(|| format!("the console at {} does not use TLS", made.url))?;
         return output
             .print(&json!({ "Url": made.url, "Fingerprint": fingerprint }), |out| writeln!(out, "{fingerprint}"));
     }
@@ -31,10 +31,12 @@ pub(crate) fn run(
         return Ok(());
     }
     if let Some(fingerprint) = &made.fingerprint {
-        note(&format!("if the browser asks: the SHA-256 of the certificate is {fingerprint}"));
+        note(&format!(
+            "if the browser shows a warning, check that the certificate's SHA-256 fingerprint is {fingerprint}"
+        ));
     }
     if !opens(&link) {
-        note("no browser could be started: open the link within 60 seconds");
+        note("cannot start a browser: open the link within 60 seconds");
     }
     Ok(())
 }

@@ -122,7 +122,7 @@ fn warn_of_dates(connection: &Connection) {
         // Continue anyway: validity is decided by the node's clock.
         WARNED.call_once(|| {
             warn(&format!(
-                "{why}: issue a new one with `conclave operator issue-client`, or `issue-root` for a root client"
+                "{why}: issue a new one with `conclave operator issue-client`, or `issue-root` for a root user"
             ));
         });
     }

@@ -152,7 +152,7 @@ impl Connection {
         match (&given.endpoints, named) {
             (Some(_), Some(name)) if !is_by_option && environment.text(ENDPOINTS).is_some() => {
                 let unheeded = format!(
-                    "{CLUSTER}={name} is not heeded, because {ENDPOINTS} names a cluster: unset it, or give --cluster {name}"
+                    "{CLUSTER}={name} is ignored because {ENDPOINTS} is set: unset it, or pass --cluster {name}"
                 );
                 given.with(|details| details.unheeded = Some(unheeded))
             }
@@ -167,7 +167,8 @@ impl Connection {
                 }
                 several => {
                     let several = several.join(", ");
-                    let problem = format!("which cluster? Choose one of {several} by --cluster or {CLUSTER}");
+                    let problem =
+                        format!("several clusters are saved ({several}): select one with --cluster or {CLUSTER}");
                     given.with(|details| details.problem = Some(problem))
                 }
             },
@@ -298,8 +299,8 @@ impl Connection {
             (Some(cert), Some(key), _) => Ok(Caller::Certificate { cert, key }),
             (None, None, Details { access_key: Some(access_key), .. }) => Ok(Caller::AccessKey(access_key)),
             (None, None, Details { problem: None, .. }) => Err(Usage(format!(
-                "who are you? Give a client certificate ({CERTIFICATE} and {KEY}), or an access key as for `aws` \
-                 ({} and {})",
+                "no credentials found: set a client certificate ({CERTIFICATE} and {KEY}) or an AWS access key ({} \
+                 and {})",
                 aws::ACCESS_KEY_ID,
                 aws::SECRET_ACCESS_KEY,
             ))),
@@ -318,10 +319,10 @@ impl Connection {
         let missing: Vec<String> = missing.map(|(_, variable, option)| format!("{variable} ({option})")).collect();
         let verb = if missing.len() == 1 { "is" } else { "are" };
         let advice = match self.endpoints {
-            Some(_) => "The `env` file of the cluster has all of it: `. DIR/env`",
+            Some(_) => "Source the cluster's `env` file, which has all the settings: `. DIR/env`",
             None => {
-                "Which cluster? `. DIR/env` names that of `conclave dev` or `conclave operator init`, and `conclave login \
-                 --cluster NAME` remembers one"
+                "Select a cluster: source the file written by `conclave dev` or `conclave operator init` with `. \
+                 DIR/env`, or save one with `conclave login --cluster NAME`"
             }
         };
         Usage(format!("{} {verb} not set. {advice}", missing.join(" and ")))

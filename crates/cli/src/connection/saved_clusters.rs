@@ -80,9 +80,12 @@ pub(crate) fn directory(environment: Environment<'_>) -> Option<PathBuf> {
 fn file(name: &str, environment: Environment<'_>) -> Result<PathBuf, String> {
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if name.is_empty() || name.len() > NAME_BYTES || name.starts_with('.') || !name.bytes().all(is_name) {
-        return Err(format!("the name of a cluster has 1 to {NAME_BYTES} letters, digits, `-`, `_` and `.`"));
+        return Err(format!(
+            "a cluster name must be 1 to {NAME_BYTES} letters, digits, `-`, `_` or `.`, and must not start with `.`"
+        ));
     }
-    let directory = directory(environment).ok_or("there is no configuration directory: set HOME or XDG_CONFIG_HOME")?;
+    let directory =
+        directory(environment).ok_or("cannot locate the configuration directory: set HOME or XDG_CONFIG_HOME")?;
     Ok(directory.join("clusters").join(format!("{name}.toml")))
 }
 
@@ -106,9 +109,9 @@ pub(crate) fn find(name: &str, environment: Environment<'_>) -> Result<Remembere
         let others = match (near, names.as_slice()) {
             (Some(near), _) => format!(": did you mean {near}?"),
             (None, []) => ".".to_owned(),
-            (None, names) => format!(", only {}.", names.join(", ")),
+            (None, names) => format!(" (saved clusters: {}).", names.join(", ")),
         };
-        format!("no cluster {name} is remembered{others} `conclave login --cluster {name}` remembers one")
+        format!("no cluster named {name} is saved{others} Save it with `conclave login --cluster {name}`")
     })
 }
 
@@ -125,7 +128,7 @@ pub(crate) fn look_up(name: &str, environment: Environment<'_>) -> Result<Option
         }
         Err(error) => return Err(format!("{error:#}")),
     };
-    files::parse_toml(&text).map(Some).map_err(|error| format!("{} cannot be read: {error}", path.display()))
+    files::parse_toml(&text).map(Some).map_err(|error| format!("cannot parse {}: {error}", path.display()))
 }
 
 /// Saves a cluster, replacing any with the same name.

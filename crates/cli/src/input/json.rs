@@ -16,7 +16,7 @@ pub(crate) fn json_fault(text: &str) -> Option<String> {
         return Some("it is empty".to_owned());
     }
     if text.trim_start().starts_with("-----BEGIN ") {
-        return Some("it is PEM and not JSON".to_owned());
+        return Some("it is PEM, not JSON".to_owned());
     }
     let number = error.line();
     let line = text.lines().nth(number.saturating_sub(1)).unwrap_or_default();
@@ -32,10 +32,10 @@ pub(crate) fn json_fault(text: &str) -> Option<String> {
 /// Describes non-JSON syntax at the start of `rest`.
 fn foreign(rest: &str) -> Option<String> {
     if ["//", "/*", "#"].iter().any(|start| rest.starts_with(start)) {
-        return Some("a comment, which JSON does not have".to_owned());
+        return Some("a comment, which JSON does not allow".to_owned());
     }
     match rest.chars().next()? {
-        '\'' => Some("a single quotation mark, where JSON has double ones".to_owned()),
+        '\'' => Some("a single quotation mark, but JSON requires double quotes".to_owned()),
         c => lookalike(c),
     }
 }

@@ -14,7 +14,7 @@ use crate::output::warn;
 /// # Errors
 /// Fails if the file contains no usable key.
 pub(crate) fn read_jwks(path: &Path) -> anyhow::Result<String> {
-    jwks_in(read_text(path)?).with_context(|| format!("{} has no usable keys of an identity provider", path.display()))
+    jwks_in(read_text(path)?).with_context(|| format!("{} contains no usable identity provider keys", path.display()))
 }
 
 fn jwks_in(text: String) -> anyhow::Result<String> {
@@ -24,7 +24,7 @@ fn jwks_in(text: String) -> anyhow::Result<String> {
     let value: Value = serde_json::from_str(&text)?;
     if let Some(address) = value.get("jwks_uri").and_then(Value::as_str) {
         anyhow::bail!(
-            "it describes the provider, whose keys are at {address}: save those, or give --jwks-url {address}"
+            "it is a discovery document, and the keys are at {address}: download those, or pass --jwks-url {address}"
         );
     }
     let text = match &value {
@@ -38,7 +38,7 @@ fn jwks_in(text: String) -> anyhow::Result<String> {
     // One usable key is enough.
     anyhow::ensure!(faults.is_empty() || faults.len() < keys.len(), faults.join("; "));
     for fault in faults {
-        warn(&format!("a key of the JWKS cannot verify tokens: {fault}"));
+        warn(&format!("a key in the JWKS cannot verify tokens: {fault}"));
     }
     Ok(text)
 }
@@ -47,14 +47,15 @@ fn jwks_in(text: String) -> anyhow::Result<String> {
 fn key_fault(number: usize, key: &Value) -> Option<String> {
     let Some(kind) = key.get("kty").and_then(Value::as_str) else { return Some(format!("key {number} has no kty")) };
     if !["RSA", "EC", "OKP"].contains(&kind) {
-        return Some(format!("key {number} has the kty {kind:?}, which is neither RSA nor EC nor OKP"));
+        return Some(format!("key {number} has the kty {kind:?}; expected RSA, EC or OKP"));
     }
     let is_base64url = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     let broken = ["n", "e", "x", "y"].into_iter().find(|name| {
         let member = key.get(name).and_then(Value::as_str);
         member.is_some_and(|text| !is_base64url(text))
     });
-    broken.map(|name| format!("key {number} has an {name:?} that is not base64url, without line ends and `=`"))
+    broken
+        .map(|name| format!("key {number} has an {name:?} that is not base64url; line breaks and `=` are not allowed"))
 }
 
 #[cfg(test)]

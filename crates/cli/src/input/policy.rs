@@ -35,11 +35,11 @@ enum Charset {
 pub(crate) fn policy_of(argument: &str) -> anyhow::Result<String> {
     let text = argument.trim_start_matches('\u{feff}');
     if text.trim_start().starts_with('{') {
-        return checked_policy(text, Charset::Latin1).context("the policy cannot be read");
+        return checked_policy(text, Charset::Latin1).context("cannot parse the policy");
     }
     if argument != STDIN && !argument.starts_with(FILE) && !Path::new(argument).exists() {
         let start: String = argument.chars().take(ECHOED_CHARS).collect();
-        anyhow::bail!("{start:?} is neither a policy, which begins with {{, nor a file");
+        anyhow::bail!("{start:?} is neither a policy (starting with {{) nor an existing file");
     }
     read(Some(Path::new(argument)), Charset::Latin1)
 }
@@ -53,7 +53,7 @@ fn read(path: Option<&Path>, charset: Charset) -> anyhow::Result<String> {
     // A larger policy would not fit in a request.
     let most = limits::REQUEST_BODY_BYTES;
     let Some(path) = path.filter(|path| path.as_os_str() != STDIN) else {
-        prompt::tell("Reading the policy from the terminal; Ctrl-D on a line of its own ends it")?;
+        prompt::tell("Reading the policy from the terminal; press Ctrl-D on an empty line to finish")?;
         let text = read_text_from(io::stdin().lock(), most).and_then(|text| checked_policy(&text, charset));
         return text.context("cannot read the policy from stdin");
     };

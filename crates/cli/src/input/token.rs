@@ -25,8 +25,8 @@ fn problem(token: &str) -> Option<&'static str> {
         _ if token.starts_with('{') => "it is JSON. Save only the token",
         _ if token.starts_with(['"', '\'']) => "the token is in quotation marks. Remove them",
         _ if token.starts_with("Bearer ") => "it starts with `Bearer`. Save only the token",
-        _ if token.contains(['\n', '\r']) => "it has several lines. Save only the token, on one line",
-        _ if !token.bytes().all(|byte| byte.is_ascii_graphic()) => "it has a space or a character that is not ASCII",
+        _ if token.contains(['\n', '\r']) => "it has multiple lines. Save only the token, on one line",
+        _ if !token.bytes().all(|byte| byte.is_ascii_graphic()) => "it contains a space or a non-ASCII character",
         _ => return None,
     })
 }

@@ -15,10 +15,10 @@ use crate::commands::secret::args::{Refused, ValueArgs};
 use crate::output::warn;
 use crate::prompt;
 
-const WHY_NOT: &str = "a value on the command line is refused, because other users see it in the process list and the \
-                       shell keeps it in its history: give it on stdin, with --from-file FILE, or at the prompt";
-const UTF16: &str = "the value is UTF-16 text, in which few programs expect a password: save it as UTF-8, or give --binary to \
-                     store these bytes";
+const WHY_NOT: &str = "a value on the command line is refused, because it would be visible in the process list and saved in the shell \
+     history: pass it on stdin, with --from-file FILE, or at the prompt";
+const UTF16: &str = "the value is UTF-16 text, which few programs expect in a password: save it as UTF-8, or pass --binary to store \
+     the bytes as they are";
 /// The read limit. It exceeds the maximum value size plus trailing line breaks, so that the server rejects oversized
 /// input.
 const READ_BYTES: usize = limits::SECRET_VALUE_BYTES + 64;
@@ -39,12 +39,12 @@ pub(crate) fn read(args: &ValueArgs) -> anyhow::Result<Plaintext> {
         }
         None if is_typed => {
             let typed = prompt::hidden("Value (not shown): ", limits::SECRET_VALUE_BYTES + 1)?;
-            (Plaintext::copy_from(typed.unwrap_or_default().as_bytes()), "the line".to_owned())
+            (Plaintext::copy_from(typed.unwrap_or_default().as_bytes()), "the input".to_owned())
         }
         None => (bounded(io::stdin().lock()).context("cannot read the value from stdin")?, "stdin".to_owned()),
     };
     let value = if args.trim { Plaintext::copy_from(without_line_end(value.expose_secret())) } else { value };
-    anyhow::ensure!(!value.is_empty(), "{source} is empty, and a value has at least one byte");
+    anyhow::ensure!(!value.is_empty(), "{source} is empty; a value must have at least one byte");
     if !args.binary {
         if is_utf16(value.expose_secret()) {
             return Err(Usage(UTF16.to_owned()).into());
@@ -89,19 +89,19 @@ fn additions(value: &[u8]) -> impl Iterator<Item = &'static str> {
     let found = [
         (
             line.len() < value.len() && !line.contains(&b'\n'),
-            "the value ends with a newline, which is stored; --trim leaves it out",
+            "the value ends with a newline, which will be stored; pass --trim to remove it",
         ),
         (
             !line.contains(&b'\n') && line.trim_ascii().len() < line.len(),
-            "the value begins or ends with a space, which is stored",
+            "the value begins or ends with a space, which will be stored",
         ),
         (
             value.starts_with(b"\xef\xbb\xbf"),
-            "the value begins with a byte-order mark, which is stored; save the file as UTF-8 without one",
+            "the value begins with a byte-order mark, which will be stored; save the file as UTF-8 without one",
         ),
         (
             value.contains(&0),
-            "the value has NUL characters, which are stored; UTF-16 without a byte-order mark looks so",
+            "the value contains NUL characters, which will be stored; it may be UTF-16 without a byte-order mark",
         ),
     ];
     found.into_iter().filter(|(is_there, _)| *is_there).map(|(_, warning)| warning)

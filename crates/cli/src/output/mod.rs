@@ -43,11 +43,13 @@ impl Output {
         let chosen = match (option, env::var(VARIABLE)) {
             (Some(output), _) => Ok(output),
             (None, Ok(name)) if !name.is_empty() => Self::from_str(&name, true)
-                .map_err(|_| Usage(format!("{VARIABLE} is {name:?}, and must be one of text, table, json"))),
+                .map_err(|_| Usage(format!("{VARIABLE} is {name:?}, but must be one of text, table, json"))),
             (None, _) => Ok(Self::default()),
         };
         match chosen? {
-            Self::Csv if !has_csv => Err(Usage("only `usage report` has CSV; choose text, table or json".to_owned())),
+            Self::Csv if !has_csv => {
+                Err(Usage("only `usage report` supports CSV; choose text, table or json".to_owned()))
+            }
             output => Ok(output),
         }
     }

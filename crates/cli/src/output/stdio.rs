@@ -3,7 +3,7 @@
 //! Descriptions, tags, labels and error messages are written by other users, and a terminal executes the control
 //! sequences in them. So all text passes through [`Escaped`], which writes such characters as JSON escapes (`\n`,
 //! `\u001b`). JSON documents therefore keep their meaning. Only [`raw_stdout`] is exempt.
-#![expect(clippy::disallowed_methods, reason = "this module is the single access to the standard streams")]
+#![expect(clippy::disallowed_methods, reason = "this module is the only access point for the standard streams")]
 
 use std::fmt::{self, Write as _};
 use std::io::{self, IsTerminal, StderrLock, StdoutLock, Write};

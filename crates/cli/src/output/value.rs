@@ -14,8 +14,9 @@ use crate::error::with_hint;
 pub(crate) fn print_value(value: &SecretValue) -> anyhow::Result<()> {
     let mut out = stdio::raw_stdout();
     if out.is_terminal() && value.is_binary() && !is_text(value.expose_bytes()) {
-        let text = format!("the value is binary, {} bytes, and a terminal shows no bytes", value.expose_bytes().len());
-        return Err(with_hint(anyhow::Error::msg(text), "write it to a file: `conclave ... > FILE`".to_owned()));
+        let text =
+            format!("the value is binary ({} bytes) and cannot be shown on a terminal", value.expose_bytes().len());
+        return Err(with_hint(anyhow::Error::msg(text), "redirect it to a file: `conclave ... > FILE`".to_owned()));
     }
     out.write_all(value.expose_bytes())?;
     if out.is_terminal() {

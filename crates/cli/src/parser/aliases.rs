@@ -87,7 +87,7 @@ fn with_tip(mut error: Error, words: &[OsString]) -> Error {
     let is_first = words.get(1).is_some_and(|word| word.as_os_str() == typed.as_str());
     if let Some(meant) = meant(typed).filter(|_| is_first) {
         error.remove(ContextKind::SuggestedSubcommand);
-        let tip = format!("the command is `conclave {meant}`");
+        let tip = format!("did you mean `conclave {meant}`?");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error

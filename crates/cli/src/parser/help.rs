@@ -23,7 +23,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "",
         &[
-            "conclave dev                                        # a cluster on this machine",
+            "conclave dev                                        # start a local cluster",
             "printf %s 'correct horse' | conclave secret create prod/db",
             "conclave secret get prod/db",
         ],
@@ -31,7 +31,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "secret create",
         &[
-            "conclave secret create prod/db                      # asks for the value",
+            "conclave secret create prod/db                      # prompts for the value",
             "conclave secret create prod/db --from-file db.json --description 'the main database'",
             "conclave secret random-password | conclave secret create prod/api --tag team=payments",
         ],
@@ -40,7 +40,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "secret get",
         &[
             "conclave secret get prod/db",
-            "conclave secret get prod/db --field password        # of a JSON object",
+            "conclave secret get prod/db --field password        # one field of a JSON value",
             "conclave secret get prod/db --version-stage AWSPREVIOUS",
             "conclave secret get prod/keystore > keystore.p12",
         ],
@@ -156,7 +156,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "conclave login --cluster prod --endpoints node-1:7400,node-2:7400 \\\n      --ca client-ca.pem --cert anna.pem \
              --key anna.key",
-            "conclave login --cluster prod                       # with the access key of `aws`, or what `env` names",
+            "conclave login --cluster prod                       # uses the `aws` access key or the `env` settings",
             "conclave login --role-arn arn:aws:iam::123456789012:role/admin \\\n      --mfa-serial \
              arn:aws:iam::123456789012:mfa/anna",
         ],

@@ -7,7 +7,7 @@ use types::report::Usage;
 
 /// Parses a duration with a unit suffix.
 pub(crate) fn age(text: &str) -> Result<Duration, String> {
-    let wrong = || "a whole number with its unit, such as 30m, 12h or 7d".to_owned();
+    let wrong = || "expected a whole number with a unit, such as 30m, 12h or 7d".to_owned();
     let unit = text.chars().last().ok_or_else(wrong)?;
     let seconds = match unit {
         's' => 1,
@@ -22,11 +22,13 @@ pub(crate) fn age(text: &str) -> Result<Duration, String> {
 
 /// Parses a timestamp that includes a UTC offset.
 pub(crate) fn moment(text: &str) -> Result<Timestamp, String> {
-    let moment: jiff::Timestamp = text.parse().map_err(|_| "a time such as 2026-12-24T02:00Z".to_owned())?;
-    u64::try_from(moment.as_millisecond()).map(Timestamp::from_millis).map_err(|_| "a time after 1970".to_owned())
+    let moment: jiff::Timestamp = text.parse().map_err(|_| "expected a time such as 2026-12-24T02:00Z".to_owned())?;
+    u64::try_from(moment.as_millisecond())
+        .map(Timestamp::from_millis)
+        .map_err(|_| "expected a time after 1970".to_owned())
 }
 
 /// Parses a `KEY=VALUE` argument.
 pub(crate) fn pair(tag: &str) -> anyhow::Result<(&str, &str)> {
-    tag.split_once('=').ok_or_else(|| Usage(format!("the tag {tag} is not KEY=VALUE")).into())
+    tag.split_once('=').ok_or_else(|| Usage(format!("invalid argument {tag}: expected KEY=VALUE")).into())
 }

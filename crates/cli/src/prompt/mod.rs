@@ -30,7 +30,7 @@ pub(crate) fn line(prompt: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
 
 /// Reads a line of at most `most` bytes from the terminal, with echo disabled.
 pub(crate) fn hidden(prompt: &str, most: usize) -> anyhow::Result<Option<Zeroizing<String>>> {
-    terminal::read_hidden(prompt, most).context("cannot read what is typed")
+    terminal::read_hidden(prompt, most).context("cannot read terminal input")
 }
 
 /// Sets or clears the message to print if a signal interrupts the command during hidden input.
@@ -46,7 +46,7 @@ pub(crate) fn end() {
 /// Reads the next line, including its line ending. Returns `None` at end of input.
 fn raw_line(source: impl BufRead) -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(usize::try_from(MAX_LINE_BYTES)?));
-    let read = source.take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes).context("cannot read a line of stdin")?;
+    let read = source.take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes).context("cannot read a line from stdin")?;
     Ok((read > 0).then_some(bytes))
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn confirm(question: &str, word: &str) -> anyhow::Result<()> {
     if !is_a_person() {
         return Ok(());
     }
-    terminal::ask(&format!("{question}\nType `{word}` to go on: "))?;
+    terminal::ask(&format!("{question}\nType `{word}` to continue: "))?;
     let typed = from(io::stdin().lock())?;
     anyhow::ensure!(typed.is_some_and(|typed| typed.trim() == word), "nothing was changed");
     Ok(())
@@ -92,8 +92,8 @@ pub(crate) fn tell(text: &str) -> anyhow::Result<()> {
 
 /// Reads an existing passphrase.
 pub(crate) fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
-    let typed = line("Passphrase (not shown): ")?.context("stdin has no passphrase")?;
-    anyhow::ensure!(!typed.is_empty(), "the line for the passphrase is empty");
+    let typed = line("Passphrase (not shown): ")?.context("no passphrase on stdin")?;
+    anyhow::ensure!(!typed.is_empty(), "the passphrase is empty");
     if let Some(addition) = invisible_addition(&typed) {
         warn(addition);
     }
@@ -104,11 +104,14 @@ pub(crate) fn passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
 /// would change the key.
 fn invisible_addition(passphrase: &str) -> Option<&'static str> {
     if passphrase.starts_with(MARK) {
-        Some("the passphrase on stdin begins with a byte-order mark, which counts: save the file without one")
+        Some(
+            "the passphrase on stdin begins with a byte-order mark, which is treated as part of it: save the file \
+             without one",
+        )
     } else if passphrase.contains('\0') {
-        Some("the passphrase on stdin has NUL characters, as UTF-16 has: save the file as UTF-8")
+        Some("the passphrase on stdin contains NUL characters and may be UTF-16: save the file as UTF-8")
     } else if passphrase.trim().len() < passphrase.len() {
-        Some("the passphrase begins or ends with a space, which counts")
+        Some("the passphrase begins or ends with a space, which is treated as part of it")
     } else {
         None
     }
@@ -116,27 +119,31 @@ fn invisible_addition(passphrase: &str) -> Option<&'static str> {
 
 /// Reads and validates a new passphrase. On a terminal, it must be entered twice.
 pub(crate) fn new_passphrase() -> anyhow::Result<Zeroizing<Vec<u8>>> {
-    let prompt = format!("New passphrase, {SHORTEST_PASSPHRASE} characters or more (not shown): ");
-    let typed = line(&prompt)?.context("stdin has no passphrase")?;
+    let prompt = format!("New passphrase, at least {SHORTEST_PASSPHRASE} characters (not shown): ");
+    let typed = line(&prompt)?.context("no passphrase on stdin")?;
     // Such a passphrase could never be typed in later. NUL bytes indicate UTF-16.
     anyhow::ensure!(
         !typed.starts_with(MARK) && !typed.contains('\0'),
-        "stdin is UTF-16, or has a byte-order mark: save the file as UTF-8 without one"
+        "stdin is UTF-16 or has a byte-order mark: save the file as UTF-8 without one"
     );
     anyhow::ensure!(
         typed.len() >= SHORTEST_PASSPHRASE,
-        "a passphrase has {SHORTEST_PASSPHRASE} bytes or more; nothing was changed"
+        "the passphrase must be at least {SHORTEST_PASSPHRASE} bytes long; nothing was changed"
     );
     anyhow::ensure!(
         Share::parse(&typed).is_err(),
-        "the line for the new passphrase is a share: remove the empty lines between the shares. Nothing was changed"
+        "expected the new passphrase but found a share: remove the empty lines between the shares. Nothing was \
+         changed"
     );
     if let Some(addition) = invisible_addition(&typed) {
         warn(addition);
     }
     if io::stdin().is_terminal() {
-        let again = line("The same again: ")?;
-        anyhow::ensure!(again.is_some_and(|again| *again == *typed), "the two are not the same; nothing was changed");
+        let again = line("Repeat the passphrase: ")?;
+        anyhow::ensure!(
+            again.is_some_and(|again| *again == *typed),
+            "the passphrases do not match; nothing was changed"
+        );
     }
     Ok(Zeroizing::new(typed.as_bytes().to_vec()))
 }

@@ -50,7 +50,7 @@ impl Shares {
             }
             match self.take(&text) {
                 Ok(()) => return Ok(Some(text)),
-                Err(why) => terminal::ask(&format!("{why}. Type it again\n"))?,
+                Err(why) => terminal::ask(&format!("{why}. Try again\n"))?,
             }
         }
     }
@@ -98,10 +98,10 @@ impl Shares {
     fn take(&mut self, text: &str) -> Result<(), String> {
         let share = Share::parse(text).map_err(|error| format!("This share {error}"))?;
         if !self.known.is_empty() && !self.known.contains(&share.set()) {
-            return Err(format!("This is share {} of a set that is not wanted here", share.index()));
+            return Err(format!("This is share {} of a different set", share.index()));
         }
         if self.typed.iter().any(|typed| (typed.set, typed.index) == (share.set(), share.index())) {
-            return Err(format!("Share {} was typed already", share.index()));
+            return Err(format!("Share {} has already been entered", share.index()));
         }
         self.typed.push(Typed { set: share.set(), index: share.index(), threshold: share.threshold() });
         Ok(())
@@ -116,7 +116,7 @@ impl Shares {
         match self.typed.iter().rev().find(incomplete) {
             Some(typed) => format!("Share {} of {} (not shown): ", self.count(typed.set) + 1, typed.threshold),
             None if self.typed.is_empty() => "Share 1 (not shown): ".to_owned(),
-            None => "Share 1 of another set, or Enter to end (not shown): ".to_owned(),
+            None => "Share 1 of another set, or Enter to finish (not shown): ".to_owned(),
         }
     }
 }

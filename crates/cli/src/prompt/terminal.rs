@@ -148,7 +148,7 @@ fn read_line(most: usize, mut next: impl FnMut() -> io::Result<Option<u8>>) -> i
             Some(CLEAR) => line.zeroize(),
             Some(byte) if line.len() < most => line.push(byte),
             Some(_) => {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, format!("it has more than {most} bytes")));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, format!("the line has more than {most} bytes")));
             }
         }
     }
@@ -156,7 +156,7 @@ fn read_line(most: usize, mut next: impl FnMut() -> io::Result<Option<u8>>) -> i
         Ok(line) => Ok(Some(Zeroizing::new(line))),
         Err(error) => {
             error.into_bytes().zeroize();
-            Err(io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8 text"))
+            Err(io::Error::new(io::ErrorKind::InvalidData, "the line is not UTF-8 text"))
         }
     }
 }

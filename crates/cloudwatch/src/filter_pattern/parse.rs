@@ -23,7 +23,7 @@ const INVISIBLE: [char; 6] = ['\u{ad}', '\u{200b}', '\u{200c}', '\u{200d}', '\u{
 const USE_DOUBLE_QUOTES: &str = "Enclose strings in straight double quotes (\"), not in single or typographic ones.";
 const USE_BRACES: &str = "A pattern on JSON fields starts with { and ends with }: { $.eventName = \"Get*\" }.";
 const USE_OPERATORS: &str = "The operators are =, !=, <, <=, >, >=, IS TRUE, IS FALSE, IS NULL and NOT EXISTS.";
-const UNESCAPE: &str = "Remove the backslashes in front of the quotes.";
+const UNESCAPE: &str = "Remove the backslashes before the quotes.";
 const REMOVE_INVISIBLE: &str = "Remove the invisible character.";
 
 impl Pattern {

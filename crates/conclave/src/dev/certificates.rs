@@ -25,7 +25,7 @@ pub(super) fn renew(
     if ends_soon(&operator.root_certificate(), now)? {
         let made = layout.unfinished();
         let issue = || operator::issue_root(&operator, account, &made);
-        replace(issue, &made, &made, &operator.0, &["root"]).context("cannot renew the certificate of root")?;
+        replace(issue, &made, &made, &operator.0, &["root"]).context("cannot renew the root certificate")?;
     }
     for id in nodes {
         let tls = layout.node(id).join("tls");

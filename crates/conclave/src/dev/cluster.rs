@@ -42,7 +42,7 @@ impl DevCluster {
     pub(crate) async fn open(layout: Layout, options: DevOptions) -> anyhow::Result<Self> {
         let mut remembered = Remembered::read(&layout)?;
         if remembered.as_ref().is_some_and(|remembered| remembered.unfinished) {
-            discard(&layout).await.context("cannot remove a cluster that was never ready")?;
+            discard(&layout).await.context("cannot remove a cluster that never became ready")?;
             remembered = None;
         }
         let mut reserved = PortReservations::default();
@@ -54,7 +54,7 @@ impl DevCluster {
                 certificates::renew(&layout, account, remembered.nodes().map(|(id, _)| id), SystemTime::now())?;
                 (remembered, credentials)
             }
-            None => make(&layout, options, &mut reserved).context("cannot make the cluster")?,
+            None => make(&layout, options, &mut reserved).context("cannot create the cluster")?,
         };
         remembered.ports.iter().flat_map(|ports| [ports.client, ports.peer]).for_each(|port| reserved.hold(port));
         Ok(Self { layout, remembered, credentials, reserved, children: Vec::new() })
@@ -125,7 +125,7 @@ impl DevCluster {
     async fn first_node_leads(&self) -> anyhow::Result<()> {
         let (deadline, bootstrap) = (Instant::now() + READY_TIMEOUT, self.layout.bootstrap(FIRST));
         while bootstrap.exists() {
-            anyhow::ensure!(Instant::now() < deadline, "node {FIRST} does not start the cluster: see its log");
+            anyhow::ensure!(Instant::now() < deadline, "node {FIRST} did not bootstrap the cluster: see its log");
             tokio::time::sleep(READY_PAUSE).await;
         }
         Ok(())
@@ -138,7 +138,7 @@ impl DevCluster {
         for (id, ports) in self.remembered.nodes().skip(1) {
             let (peer, address) = (ports.peer_addr().to_string(), ports.client_addr().to_string());
             while let Err(error) = client.add_node(id.0, &peer, &address).await {
-                anyhow::ensure!(Instant::now() < deadline, "node {id} was not added: {error}");
+                anyhow::ensure!(Instant::now() < deadline, "cannot add node {id}: {error}");
                 tokio::time::sleep(READY_PAUSE).await;
             }
         }
@@ -151,7 +151,7 @@ impl DevCluster {
         for (id, ports) in self.remembered.nodes() {
             let client = self.client([ports])?;
             while let Err(error) = client.list_secrets(client::ListSecrets::default().max_results(1)).await {
-                anyhow::ensure!(Instant::now() < deadline, "node {id} does not serve: {error}");
+                anyhow::ensure!(Instant::now() < deadline, "node {id} did not become ready: {error}");
                 tokio::time::sleep(READY_PAUSE).await;
             }
         }
@@ -209,7 +209,7 @@ impl DevCluster {
         }
         for entry in &nodes {
             if !node::gone(&self.layout, entry, STOP_TIMEOUT).await {
-                report(&format!("node {} does not stop; it is killed", entry.id));
+                report(&format!("node {} did not stop in time; killing it", entry.id));
                 node::signal(&self.layout, entry, Signal::KILL);
             }
         }
@@ -235,7 +235,7 @@ fn entry(layout: &Layout, id: NodeId, ports: Ports) -> NodeEntry {
 
 fn say_ended(layout: &Layout, id: u64, how: &str) {
     let dir = quoted(&path_text(layout.dir()));
-    report(&format!("node {id} has ended{how}; `conclave dev --data-dir {dir} restart-node {id}` starts it again"));
+    report(&format!("node {id} has exited{how}; restart it with `conclave dev --data-dir {dir} restart-node {id}`"));
 }
 
 /// Removes a cluster that never became ready, so that the next attempt can choose new ports. Also kills its processes,
@@ -244,7 +244,7 @@ async fn discard(layout: &Layout) -> anyhow::Result<()> {
     let _lock = layout.lock_nodes()?;
     for entry in layout.read_nodes()? {
         node::signal(layout, &entry, Signal::KILL);
-        anyhow::ensure!(node::gone(layout, &entry, STOP_TIMEOUT).await, "node {} does not end", entry.id);
+        anyhow::ensure!(node::gone(layout, &entry, STOP_TIMEOUT).await, "node {} did not exit", entry.id);
         node::until_its_threads_are_gone(entry.pid).await?;
     }
     for made in [layout.unfinished(), layout.nodes(), layout.operator().0] {

@@ -55,7 +55,7 @@ pub(crate) fn remember(layout: &Layout, credentials: &Credentials) -> anyhow::Re
 pub(crate) fn remembered(layout: &Layout) -> anyhow::Result<Credentials> {
     let files = [layout.credentials_file(), layout.env_file()];
     let found = files.iter().find_map(|path| read_key(&Zeroizing::new(std::fs::read_to_string(path).ok()?)));
-    found.with_context(|| format!("{} does not have the root access key any more", files[0].display()))
+    found.with_context(|| format!("{} no longer contains the root access key", files[0].display()))
 }
 
 fn roots(client_ca: &str) -> String {

@@ -61,7 +61,10 @@ impl Layout {
         match ours.iter().find(|path| path.exists()) {
             Some(taken) => {
                 let taken = taken.display();
-                Err(Usage(format!("{taken} is there and not of a dev cluster: choose an empty directory")).into())
+                Err(Usage(format!(
+                    "{taken} already exists and does not belong to a dev cluster: choose an empty directory"
+                ))
+                .into())
             }
             None => Ok(()),
         }
@@ -70,7 +73,7 @@ impl Layout {
     /// Opens the directory of a cluster that has been started before.
     pub(crate) fn existing(dir: &Path) -> anyhow::Result<Self> {
         if !dir.join("nodes.json").exists() {
-            return Err(Usage(format!("{}: there is no dev cluster here", dir.display())).into());
+            return Err(Usage(format!("{}: no dev cluster in this directory", dir.display())).into());
         }
         Self::open(dir)
     }
@@ -133,7 +136,7 @@ impl Layout {
         let path = self.dir.join("dev.lock");
         let file = lock_file(&path)?;
         flock(&file, FlockOperation::NonBlockingLockExclusive)
-            .map_err(|_| anyhow::anyhow!("another `conclave dev` runs in {}", self.dir.display()))?;
+            .map_err(|_| anyhow::anyhow!("another `conclave dev` is already running in {}", self.dir.display()))?;
         Ok(Lock(file))
     }
 
@@ -151,7 +154,7 @@ impl Layout {
         if !path.exists() {
             return Ok(Vec::new());
         }
-        serde_json::from_str(&files::read_text(&path)?).with_context(|| format!("{} is damaged", path.display()))
+        serde_json::from_str(&files::read_text(&path)?).with_context(|| format!("{} is corrupt", path.display()))
     }
 
     /// Replaces `nodes.json` atomically. The caller holds [`Self::lock_nodes`].

@@ -35,7 +35,7 @@ pub(crate) fn run(args: DevArgs, output: Output) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     match args.command {
         Some(DevCommand::RestartNode { id }) => {
-            let dir = args.data_dir.ok_or_else(|| Usage("restart-node needs --data-dir".to_owned()))?;
+            let dir = args.data_dir.ok_or_else(|| Usage("restart-node requires --data-dir".to_owned()))?;
             runtime.block_on(Box::pin(restart_node(dir, NodeId(id), output)))
         }
         None => runtime.block_on(Box::pin(run_cluster(args))),
@@ -51,7 +51,7 @@ fn hide_secret(args: &DevArgs) -> anyhow::Result<()> {
     let Some(others) = without_secret(given) else { return Ok(()) };
     let mut again = std::process::Command::new(std::env::current_exe()?);
     let failed = again.arg0(program).args(others).env(DEV_SECRET_ACCESS_KEY, secret).exec();
-    Err(failed).context("cannot take the secret access key out of the process list")
+    Err(failed).context("cannot remove the secret access key from the process list")
 }
 
 /// Returns the arguments without the secret access key, or `None` if they do not contain it.
@@ -105,7 +105,7 @@ async fn run_cluster(args: DevArgs) -> anyhow::Result<()> {
 }
 
 async fn stop(cluster: DevCluster) -> anyhow::Result<()> {
-    cluster.stop().await.context("not all nodes were stopped")
+    cluster.stop().await.context("cannot stop all nodes")
 }
 
 fn say_ready(cluster: &DevCluster) {
@@ -129,7 +129,7 @@ async fn restart_node(dir: PathBuf, id: NodeId, output: Output) -> anyhow::Resul
     let json = serde_json::json!({ "id": id.0, "pid": node.pid, "started": started });
     output.print(&json, |out| match started {
         true => writeln!(out, "node {id} started, pid {}", node.pid),
-        false => writeln!(out, "node {id} is alive, pid {}", node.pid),
+        false => writeln!(out, "node {id} is already running, pid {}", node.pid),
     })
 }
 

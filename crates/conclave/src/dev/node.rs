@@ -34,7 +34,7 @@ pub(crate) fn spawn(layout: &Layout, entry: &NodeEntry) -> anyhow::Result<Child>
     let console = entry.console_addr.into_iter().flat_map(|address| {
         [("CONCLAVE_CONSOLE_LISTEN", address.to_string()), ("CONCLAVE_CONSOLE_PLAIN_HTTP", "true".to_owned())]
     });
-    Command::new(std::env::current_exe().context("cannot find the own program")?)
+    Command::new(std::env::current_exe().context("cannot locate the current executable")?)
         .args(["server", "--config"])
         .arg(layout.node_config(NodeId(entry.id)))
         // In development, the databases to rotate usually run on this machine.
@@ -98,7 +98,7 @@ pub(crate) async fn start_if_dead(layout: &Layout, id: NodeId) -> anyhow::Result
 pub(crate) async fn until_its_threads_are_gone(pid: u32) -> anyhow::Result<()> {
     let deadline = Instant::now() + EXIT_TIMEOUT;
     while is_zombie(format!("/proc/{pid}/stat")) && has_live_threads(pid) {
-        anyhow::ensure!(Instant::now() < deadline, "process {pid} was killed and does not end");
+        anyhow::ensure!(Instant::now() < deadline, "process {pid} was killed but has not exited");
         tokio::time::sleep(LOOK_PAUSE).await;
     }
     Ok(())
@@ -121,15 +121,15 @@ pub(crate) async fn listens(entry: &NodeEntry, child: &mut Child) -> anyhow::Res
     for address in [&entry.peer_addr, &entry.client_addr] {
         while TcpStream::connect(address).await.is_err() {
             if let Some(status) = child.try_wait()? {
-                anyhow::bail!("node {} ended at its start, {status}:\n{}", entry.id, tail(&entry.log));
+                anyhow::bail!("node {} exited during startup, {status}:\n{}", entry.id, tail(&entry.log));
             }
-            anyhow::ensure!(Instant::now() < deadline, "node {} does not listen on {address}", entry.id);
+            anyhow::ensure!(Instant::now() < deadline, "node {} did not start listening on {address}", entry.id);
             tokio::time::sleep(LOOK_PAUSE).await;
         }
     }
     match child.try_wait()? {
         None => Ok(()),
-        Some(status) => anyhow::bail!("node {} ended at its start, {status}:\n{}", entry.id, tail(&entry.log)),
+        Some(status) => anyhow::bail!("node {} exited during startup, {status}:\n{}", entry.id, tail(&entry.log)),
     }
 }
 

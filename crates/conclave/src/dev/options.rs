@@ -31,7 +31,7 @@ impl DevOptions {
         let credentials = match (&args.access_key_id, &args.secret_access_key) {
             (Some(id), Some(secret)) => Some(Credentials {
                 access_key_id: AccessKeyId::parse(id)
-                    .ok_or_else(|| Usage("--access-key-id: 4 to 128 letters and digits".to_owned()))?,
+                    .ok_or_else(|| Usage("--access-key-id: must be 4 to 128 letters and digits".to_owned()))?,
                 secret_access_key: secret_access_key(secret)?,
             }),
             _ => None,
@@ -87,7 +87,7 @@ impl DevOptions {
         ] {
             if !fits {
                 return Err(Usage(format!(
-                    "{option}: the cluster in this directory was made with another value; leave the option out"
+                    "{option}: the cluster in this directory was created with a different value; omit the option"
                 ))
                 .into());
             }
@@ -99,7 +99,9 @@ impl DevOptions {
 fn secret_access_key(text: &str) -> anyhow::Result<Zeroizing<String>> {
     let fits = (1..=128).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_graphic() && b != b'\'');
     if !fits {
-        return Err(Usage("--secret-access-key: 1 to 128 printable characters, no quotes".to_owned()).into());
+        return Err(
+            Usage("--secret-access-key: must be 1 to 128 printable characters, without quotes".to_owned()).into()
+        );
     }
     Ok(Zeroizing::new(text.to_owned()))
 }
@@ -164,7 +166,7 @@ fn ports(nodes: u64, base: Option<u16>, reserved: &mut PortReservations) -> anyh
             .map(|node| {
                 let client = u16::try_from(u64::from(base) + 2 * node).ok();
                 let ports = client.and_then(|client| Some(Ports { client, peer: client.checked_add(1)? }));
-                ports.ok_or_else(|| Usage("--base-port: too high for so many nodes".to_owned()).into())
+                ports.ok_or_else(|| Usage("--base-port: too high for this number of nodes".to_owned()).into())
             })
             .collect(),
         None => free_ports(nodes, reserved),

@@ -32,7 +32,9 @@ impl PortReservations {
     /// The port is outside the ephemeral range, because an outgoing connection could take it while its node is down.
     pub(crate) fn allocate(&mut self) -> anyhow::Result<u16> {
         let port = drawn_ports().find(|port| self.try_allocate(*port));
-        port.ok_or_else(|| anyhow::anyhow!("no free port found in {:?}; choose with --base-port", listening_ports()))
+        port.ok_or_else(|| {
+            anyhow::anyhow!("no free port found in {:?}; choose one with --base-port", listening_ports())
+        })
     }
 
     /// Returns a console address for a node: its previous one if that is still free, or a newly allocated one.

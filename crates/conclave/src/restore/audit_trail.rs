@@ -95,13 +95,13 @@ impl AuditRestore {
             _ if self.is_new_cluster => return writeln!(out, "audit trail   not copied: a new cluster starts its own"),
             Some(until) => writeln!(out, "audit trail   {} records up to {until}; later ones are lost", self.records)?,
             None => {
-                writeln!(out, "audit trail   not restored: no usable audit data is beside this backup")?;
+                writeln!(out, "audit trail   not restored: no usable audit data found next to this backup")?;
                 writeln!(out, "              only scheduled backups copy it, to audit/ in their destination")?;
             }
         }
         let holes = self.missing.iter().filter(|range| range.last.is_some()).count();
         if holes > 0 {
-            writeln!(out, "              {holes} earlier ranges of records are missing too")?;
+            writeln!(out, "              {holes} earlier ranges of records are also missing")?;
         }
         for file in self.skipped.iter().take(MAX_SHOWN_FILES) {
             writeln!(out, "              skipped {file}")?;
@@ -206,9 +206,9 @@ impl Reader<'_> {
         for name in ManifestName::all_in(files, header.cluster) {
             let (file, term) = (name.to_string(), name.term());
             if !name.is_of(header.founding.epoch, header.founding.lineage) && name.epoch() >= header.founding.epoch {
-                self.skipped.push(format!("audit/{file}: it was written after another restore"));
+                self.skipped.push(format!("audit/{file}: it was written after a different restore"));
             } else if !barrier.terms().contains(&term) {
-                self.skipped.push(format!("audit/{file}: the backup does not have barrier term {term}"));
+                self.skipped.push(format!("audit/{file}: the backup does not have barrier key term {term}"));
             } else {
                 let bytes = self.place.read_audit_file(&file, MAX_FILE_BYTES).await.map_err(anyhow::Error::from);
                 let series = bytes.and_then(|bytes| Ok(Series::open(barrier, name, &bytes)?));

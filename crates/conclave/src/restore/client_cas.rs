@@ -17,8 +17,8 @@ use state::{AuthorityRole, State};
 /// Locations of the client CA file relative to a keyfile: in an operator directory, a `conclave dev` node and any other
 /// node.
 const PLACES: [&str; 3] = ["client-ca.pem", "../../operator/client-ca.pem", "tls/client-ca.pem"];
-const NONE: &str = "the backup does not say which clients the nodes trusted. Give --client-ca FILE: `client-ca.pem` \
-                    of the operator's directory, or `tls/client-ca.pem` of a node";
+const NONE: &str = "the backup does not record which client CAs the nodes trusted. Pass --client-ca FILE with `client-ca.pem` from \
+     the operator directory or `tls/client-ca.pem` from a node";
 
 /// The client CAs of a restored cluster.
 pub(super) struct Clients {

@@ -79,7 +79,8 @@ impl Keys {
         let keys = Self { keyfile: args.keyfile.clone(), token: args.token()?, given: given.collect() };
         if keys.keyfile.is_none() && keys.token.is_none() && keys.given.is_empty() {
             let text = format!(
-                "the backup opens with {}. Give --keyfile, --with-passphrase, --with-shares or --pkcs11-module",
+                "the backup can be unsealed with {}. Pass --keyfile, --with-passphrase, --with-shares or \
+                 --pkcs11-module",
                 opens_with(keyring)
             );
             return Err(Usage(text).into());
@@ -155,7 +156,7 @@ pub(super) async fn open(sources: &Sources, args: &RestoreArgs, progress: &Progr
     }
     let is_candidate = |failure: &&Failure| sources.candidates.iter().any(|source| source.file == failure.file);
     let first = failures.all.iter().find(is_candidate).map(|failure| failure.text.clone());
-    Err(anyhow::Error::msg(first.unwrap_or_else(|| "there is no backup".to_owned())))
+    Err(anyhow::Error::msg(first.unwrap_or_else(|| "no backup found".to_owned())))
 }
 
 /// The backups that could not be used.

@@ -83,7 +83,7 @@ impl Beginning {
             former: remains.former(),
             keyring: Some((keyring.encode().into(), chain.into())),
         };
-        let state = state.found(found).context("the backup is of a cluster that was never started")?;
+        let state = state.found(found).context("the backup is from a cluster that was never bootstrapped")?;
         let (keyfile, token, barrier) = (args.keyfile.clone(), args.token()?, Arc::new(barrier));
         let audit = states.audit.clone();
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
@@ -118,7 +118,7 @@ impl Beginning {
             former: Vec::new(),
             keyring: None,
         };
-        let state = state.found(found).context("the backup is of a cluster that was never started")?;
+        let state = state.found(found).context("the backup is from a cluster that was never bootstrapped")?;
         let remains = Remains::default();
         let audit = Arc::new(AuditRestore::of_new_cluster(states, now));
         Ok(Self { cluster, keyring, barrier, state, remains, clients, keyfile, token, has_new_authority, audit })
@@ -162,7 +162,7 @@ impl Beginning {
     }
 
     fn write_into(&self, dir: &Path, data_dir: &Path, args: &RestoreArgs) -> anyhow::Result<Made> {
-        let host = bracketed(args.hosts.first().context("--host is missing")?);
+        let host = bracketed(args.hosts.first().context("--host is required")?);
         let addresses = NodeAddresses {
             client_listen: args.client_listen(),
             client_advertise: format!("{host}:{}", args.client_port),
@@ -228,7 +228,7 @@ pub(super) fn check_directories(args: &RestoreArgs) -> anyhow::Result<()> {
     for target in [&dir, &data_dir] {
         let existing = target.ancestors().find(|path| fs::symlink_metadata(path).is_ok()).unwrap_or(target);
         access(existing, Access::WRITE_OK | Access::EXEC_OK)
-            .with_context(|| format!("cannot write into {}", existing.display()))?;
+            .with_context(|| format!("cannot write to {}", existing.display()))?;
     }
     Ok(())
 }
@@ -295,7 +295,7 @@ fn owner(dir: &Path) -> Option<(u32, u32)> {
 /// When running as root, recursively changes ownership to the user that the node will run as.
 fn hand_over(path: &Path, owner: Option<(u32, u32)>) -> anyhow::Result<()> {
     let Some((user, group)) = owner.filter(|(user, _)| own_id() == 0 && *user != 0) else { return Ok(()) };
-    lchown(path, Some(user), Some(group)).with_context(|| format!("cannot give {} to its user", path.display()))?;
+    lchown(path, Some(user), Some(group)).with_context(|| format!("cannot change the owner of {}", path.display()))?;
     if fs::symlink_metadata(path)?.is_dir() {
         for entry in fs::read_dir(path)? {
             hand_over(&entry?.path(), owner)?;

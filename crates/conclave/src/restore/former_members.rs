@@ -32,7 +32,7 @@ pub(super) async fn must_be_gone(
         let at = &member.client_address;
         match answer {
             Some(true) => anyhow::bail!(
-                "cluster {} still serves at {at}. Stop its nodes, or give --as-new-cluster",
+                "cluster {} is still serving at {at}. Stop its nodes, or pass --as-new-cluster",
                 BackupName::short(cluster)
             ),
             Some(false) => {}

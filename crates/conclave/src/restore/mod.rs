@@ -65,7 +65,7 @@ async fn restore(args: &RestoreArgs, output: Output) -> anyhow::Result<()> {
         // The rehearsal uses its own CA, but must not pass if a real restore would fail.
         Clients::find(args, &state)?;
         drop(progress);
-        states.passed_over.iter().for_each(|reason| warn(&format!("passed over {reason}")));
+        states.passed_over.iter().for_each(|reason| warn(&format!("skipped {reason}")));
         return rehearsal::run(args, &states, &state, output).await;
     }
     if args.check {
@@ -131,7 +131,7 @@ fn one_of(states: &States) -> anyhow::Result<State> {
     newest
         .state
         .with_secrets_of(chosen)
-        .context("the two backups do not fit together: take the newest one, or --revive")
+        .context("the two backups cannot be merged: restore the newest one, or pass --revive")
 }
 
 fn tell(
@@ -156,15 +156,15 @@ fn tell(
     output.print(&json, |out| {
         summary.write(out)?;
         if !silent.is_empty() {
-            writeln!(out, "not checked   {} did not answer. If they run, stop them first", silent.join(", "))?;
+            writeln!(out, "not checked   {} did not respond. If they are running, stop them first", silent.join(", "))?;
         }
         if let Some(file) = &new_ca {
-            writeln!(out, "clients need  {}, since the client port has a new authority", file.display())?;
+            writeln!(out, "clients need  {}, because the client port has a new CA", file.display())?;
         }
         if beginning.keyfile.is_none() && beginning.token.is_none() {
-            writeln!(out, "sealed        the node waits for `conclave operator unseal` after its start")?;
+            writeln!(out, "sealed        the node starts sealed: run `conclave operator unseal`")?;
         }
-        writeln!(out, "node {} is in {} and {}", made.node, args.dir.display(), made.data_dir.display())?;
+        writeln!(out, "wrote node {} to {} and {}", made.node, args.dir.display(), made.data_dir.display())?;
         if made.config == Path::new(SYSTEM_CONFIG) {
             return writeln!(out, "next: systemctl start conclave && conclave cluster resume");
         }

@@ -31,7 +31,7 @@ const OWN_PROGRAM: &str = "/proc/self/exe";
 /// How long the node may take to become ready. It must first load the whole state.
 const START_TIME: Duration = Duration::from_mins(10);
 const ASK_PAUSE: Duration = Duration::from_millis(200);
-const BROKEN_OFF: &str = "the rehearsal was broken off, and nothing is left of it";
+const BROKEN_OFF: &str = "the rehearsal was interrupted, and its files were removed";
 /// The number of characters from the end of the node's log to include in an error.
 const TOLD_CHARS: usize = 2_000;
 
@@ -77,7 +77,11 @@ async fn rehearse(args: &RestoreArgs, states: &States, state: &State, output: Ou
     });
     output.print(&json, |out| {
         let read = if name.is_some() { "one was read" } else { "none could be read" };
-        writeln!(out, "rehearsed: {secrets} secrets came back, and {read}. {seconds:.0} s; nothing is left of it")
+        writeln!(
+            out,
+            "rehearsed: {secrets} secrets were restored, and {read}. It took {seconds:.0} s; all temporary files \
+             were removed"
+        )
     })
 }
 
@@ -98,7 +102,7 @@ fn start(made: &Made, log: &Path) -> anyhow::Result<Child> {
     // Clear the environment, which could override the configuration.
     server.args(["server", "--config"]).arg(&made.config).env_clear().kill_on_drop(true);
     server.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-    server.spawn().context("the node cannot be started")
+    server.spawn().context("cannot start the node")
 }
 
 /// Reads one secret through the node as root. Returns `None` if there is no readable secret.
@@ -134,7 +138,7 @@ async fn read_one(
             Err(_) => {}
         }
         let ended: Option<ExitStatus> = node.try_wait()?;
-        anyhow::ensure!(ended.is_none(), "the node has ended");
+        anyhow::ensure!(ended.is_none(), "the node has exited");
         tokio::time::sleep(ASK_PAUSE).await;
     }
 }
@@ -166,5 +170,5 @@ fn readable(state: &State) -> Option<&Secret> {
 fn last_words(log: &Path) -> String {
     let text = std::fs::read_to_string(log).unwrap_or_default();
     let start = text.char_indices().rev().nth(TOLD_CHARS).map_or(0, |(at, _)| at);
-    format!("the restored node does not serve. Its last words:\n{}", text.get(start..).unwrap_or_default())
+    format!("the restored node is not serving. Its log ends with:\n{}", text.get(start..).unwrap_or_default())
 }

@@ -12,8 +12,8 @@ use storage::backup::{BackupError, BackupHeader};
 use types::report::Usage;
 
 /// The remedy for any file that cannot be used.
-pub(super) const SKIP_ADVICE: &str = "Fix that, or pass --skip-unreadable to restore without it: its changes are then \
-                                      lost, and credentials that it revokes work again";
+pub(super) const SKIP_ADVICE: &str = "Fix that, or pass --skip-unreadable to restore without it: its changes will be lost, and credentials that it \
+     revoked will work again";
 
 /// The epoch and the log index of a backup.
 pub(super) type Position = (u64, u64);
@@ -103,7 +103,7 @@ async fn of_bucket(args: &RestoreArgs) -> anyhow::Result<Sources> {
     match place.open(&object, &Meter::default()).await {
         Ok(backup) => with_neighbors(place, object, backup, args).await,
         Err(error) => Err(anyhow::Error::new(error).context(match listed {
-            Ok(_) => format!("{} has no backup under it, and cannot be read as one", args.from),
+            Ok(_) => format!("{} contains no backups and cannot be read as a backup", args.from),
             Err(error) => format!("cannot list {} ({}), nor read it as a backup", args.from, error.with_causes()),
         })),
     }
@@ -129,7 +129,10 @@ async fn with_neighbors(
 
 fn of_named(place: Place, file: PathBuf, listing: Listing, args: &RestoreArgs) -> anyhow::Result<Sources> {
     if args.at.is_some() {
-        return Err(Usage("--at chooses among the backups of a directory: name that, and not a file".to_owned()).into());
+        return Err(Usage(
+            "--at selects among the backups in a directory: pass the directory instead of a file".to_owned(),
+        )
+        .into());
     }
     let skipped = skipped(&listing, args)?;
     Ok(Sources { place, candidates: vec![Source { file, listed: None }], skipped, backups: listing.backups })
@@ -144,7 +147,7 @@ fn of_destination(place: Place, listing: Listing, args: &RestoreArgs) -> anyhow:
     let clusters: BTreeSet<[u8; 16]> = listing.backups.iter().map(|found| found.cluster.0).collect();
     anyhow::ensure!(
         clusters.len() == 1,
-        "{} has backups of the clusters {}: name one of the files",
+        "{} has backups of several clusters ({}): specify one of the files",
         args.from,
         clusters.into_iter().map(types::ClusterId).map(BackupName::short).collect::<Vec<_>>().join(", ")
     );
@@ -152,7 +155,7 @@ fn of_destination(place: Place, listing: Listing, args: &RestoreArgs) -> anyhow:
     let candidates: Vec<Source> = in_time.map(Source::from).collect();
     anyhow::ensure!(
         !candidates.is_empty(),
-        "all backups are later than that; {} is the first one",
+        "all backups are later than the requested time; the oldest is {}",
         first.file.display()
     );
     Ok(Sources { place, candidates, skipped, backups: listing.backups })

@@ -101,27 +101,27 @@ impl Summary {
         let Self { cluster, epoch, index, secrets, accounts, access_keys, .. } = self;
         writeln!(
             out,
-            "cluster {cluster}, epoch {epoch}, index {index}; opens, digest right; {}, {}, {}",
+            "cluster {cluster}, epoch {epoch}, index {index}; decrypted, digest verified; {}, {}, {}",
             counted(*secrets, "secret"),
             counted(*accounts, "account"),
             counted(*access_keys, "access key")
         )?;
-        writeln!(out, "lost          what was written after {}", self.time(self.at))?;
+        writeln!(out, "lost          changes made after {}", self.time(self.at))?;
         if let Some((newest, ended)) = self.ended {
             let all: Vec<_> = list(ended).into_iter().map(|(what, count)| counted(count, what)).collect();
             let newest = self.time(newest);
             match all.is_empty() {
-                true => writeln!(out, "ended since   nothing that the piece of {newest} knows of")?,
+                true => writeln!(out, "revoked since nothing, as of the backup taken at {newest}")?,
                 false => writeln!(
                     out,
-                    "ended since   {}: known from the piece of {newest}, and they stay ended",
+                    "revoked since {}, as of the backup taken at {newest}; they stay revoked",
                     all.join(", ")
                 )?,
             }
         }
         let known = self.time(self.ended.map_or(self.at, |(newest, _)| newest));
         match (self.revives, &self.revoked) {
-            (true, _) => writeln!(out, "revived       all credentials, policies and keys of that time")?,
+            (true, _) => writeln!(out, "revived       all credentials, policies and keys as of the backup")?,
             (false, Some(revoked)) => {
                 writeln!(out, "not known     policy changes after {known}")?;
                 revoked.write(out)?;
@@ -132,12 +132,12 @@ impl Summary {
             )?,
         }
         for why in &self.passed_over {
-            writeln!(out, "passed over   {why}")?;
+            writeln!(out, "skipped       {why}")?;
         }
         self.audit.iter().try_for_each(|audit| audit.describe(out))?;
         let (rotations, deletions) = (counted(self.rotations, "rotation"), counted(self.deletions, "deletion"));
         let is = if self.deletions == 1 { "is" } else { "are" };
-        writeln!(out, "held          {rotations} under way, {deletions} that {is} due")?;
+        writeln!(out, "paused        {rotations} in progress, {deletions} that {is} due")?;
         let sections = NOT_RESTORED.map(|section| format!("[{section}]")).join(", ");
         writeln!(out, "not restored  node settings: copy {sections} into conclave.toml")?;
         writeln!(out, "              until then, egress allow lists, audit sinks and alarm delivery are off")?;

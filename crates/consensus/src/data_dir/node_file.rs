@@ -48,10 +48,9 @@ const LEVEL_LINE: &str = "level ";
 /// A generous limit on the marker's size.
 const MARKER_BYTES: u64 = 4_096;
 
-const STEPS: &str = "To go on with this machine: make the directory of a node with a new id with `conclave operator \
-                     issue-node`; start `conclave server --rejoin` with its configuration; add it with `conclave \
-                     cluster add-node`; and take the old id out with `conclave cluster remove-node`. \
-                     \"Replace a node\" in deploy/README.md has each step";
+const STEPS: &str = "To reuse this machine: create a node directory with a new ID using `conclave operator issue-node`; start \
+     `conclave server --rejoin` with its configuration; add it with `conclave cluster add-node`; and remove the old \
+     ID with `conclave cluster remove-node`. See \"Replace a node\" in the manual";
 
 /// Why this node must not use a data directory.
 #[derive(Debug, thiserror::Error)]
@@ -60,46 +59,47 @@ pub enum DataDirError {
     #[error(transparent)]
     Level(#[from] UnknownLevel),
     #[error(
-        "{} belongs to node {found} of cluster {cluster}; a node with another id sets what lies there aside with \
-         `conclave server --rejoin`",
+        "{} belongs to node {found} of cluster {cluster}; to start with another node ID, move the existing data \
+         aside with `conclave server --rejoin`",
         dir.display()
     )]
     Foreign { dir: PathBuf, found: NodeId, cluster: ClusterId },
     /// The node has run here before, but its log or state is missing.
     #[error(
-        "node {node} has had data in {}, and its {part} is gone; a node that has lost its log or its state must not \
-         vote again under its id. {STEPS}",
+        "node {node} previously stored data in {}, but its {part} is missing; a node that has lost its log or state \
+         must not vote again under the same ID. {STEPS}",
         dir.display()
     )]
     Lost { dir: PathBuf, node: NodeId, part: &'static str },
     /// The directory was rolled back to an older copy.
     #[error(
-        "the data directory {} is an older copy of what node {node} had: the cluster knows of a later state, and what \
-         the node has acknowledged or voted since may be missing here. {STEPS}",
+        "the data directory {} is an older copy of node {node}'s data: the cluster has seen a later state, so \
+         acknowledged writes or votes may be missing. {STEPS}",
         dir.display()
     )]
     OlderCopy { dir: PathBuf, node: NodeId },
     /// The cluster was restored from a backup without this node.
-    #[error("the cluster went on without this node ({life}). Its data stays in {}. {STEPS}", dir.display())]
+    #[error("the cluster was restored from a backup without this node ({life}). The node's data remains in {}. {STEPS}", dir.display())]
     Superseded { dir: PathBuf, life: NextLife },
     /// A command was interrupted while creating the directory.
-    #[error("{} is half made, since `conclave restore` was cut off: give the command again", .0.display())]
+    #[error("{} is incomplete because `conclave restore` was interrupted: run the command again", .0.display())]
     HalfMade(PathBuf),
     /// The node's own data is intact, so there is nothing to set aside.
     #[error(
-        "node {node} has its data in {}. If `--rejoin` was given before, it is done: start the node without it. Only a \
-         node that has lost its data begins anew, and under a new id. {STEPS}",
+        "node {node} already has its data in {}. If you ran `--rejoin` before, it has completed: start the node \
+         without it. Rejoining is only for a node that has lost its data, and requires a new ID. {STEPS}",
         dir.display()
     )]
     HasData { dir: PathBuf, node: NodeId },
     /// Rejoining requires a new node ID.
-    #[error("{} has belonged to node {node}, and that id is not used again. {STEPS}", dir.display())]
+    #[error("{} belonged to node {node}, and that ID cannot be reused. {STEPS}", dir.display())]
     IdUsed { dir: PathBuf, node: NodeId },
     /// The directory contains data but no marker.
-    #[error("{} holds data, and no file `node` says whose; move it away by hand, and keep it", dir.display())]
+    #[error("{} contains data but no `node` file that identifies its owner; move the data elsewhere manually, and do \
+         not delete it", dir.display())]
     Unknown { dir: PathBuf },
     /// The marker is corrupt or has an unsupported format.
-    #[error("{} is damaged, or of another version", path.display())]
+    #[error("{} is damaged or has an unsupported format version", path.display())]
     Damaged { path: PathBuf },
     #[error("{} is in use by a running server", dir.display())]
     InUse { dir: PathBuf },
@@ -257,7 +257,7 @@ impl Claim {
             Some(marker) => marker,
             None if holds_data => return Err(DataDirError::Unknown { dir: self.dir }),
             None => {
-                let data = DataId(draw().map_err(failed("draw an id for", &self.dir))?);
+                let data = DataId(draw().map_err(failed("generate an ID for", &self.dir))?);
                 let (cluster, node) = (self.cluster, self.node);
                 Marker { cluster, node, data, boots: None, condemned: None, level: Level::FIRST }
             }
@@ -288,7 +288,7 @@ impl DataDir {
 
     /// Durably records a new boot.
     pub(crate) fn raise(&mut self) -> Result<(), DataDirError> {
-        let nonce = u64::from_be_bytes(draw().map_err(failed("draw a nonce for", &self.dir))?);
+        let nonce = u64::from_be_bytes(draw().map_err(failed("generate a nonce for", &self.dir))?);
         let boots = match self.marker.boots.clone() {
             Some(mut boots) => {
                 boots.raise(nonce);

@@ -244,7 +244,7 @@ impl BootRecords {
             return self.judge(node, report, &heard);
         }
         let report = text.to_str().ok().and_then(Report::from_text);
-        let report = report.ok_or_else(|| Status::invalid_argument("the sender's boots cannot be read"))?;
+        let report = report.ok_or_else(|| Status::invalid_argument("the sender's boot report is malformed"))?;
         self.judge(node, &report, &heard)?;
         // A reordered report is still valid but carries no new information.
         let is_later = heard.reports.get(&node).is_none_or(|r| r.boots.last().counter <= report.boots.last().counter);
@@ -261,11 +261,11 @@ impl BootRecords {
     fn judge(&self, node: NodeId, report: &Report, heard: &Heard) -> Result<(), Status> {
         let applied = self.publisher.current().state.node_boot(node).map(|known| Known::from(&**known));
         if applied.is_some_and(|applied| applied.data != report.data) {
-            return Err(Status::permission_denied("the sender's id was given to another data directory"));
+            return Err(Status::permission_denied("the sender's node ID belongs to another data directory"));
         }
         let known = self.known(node, heard);
         if let Some(known) = applied.into_iter().chain(known).find(|known| known.condemns(report)) {
-            tracing::debug!(%node, "an older copy of a data directory is not heard");
+            tracing::debug!(%node, "rejecting a peer whose data directory is an older copy");
             return Err(older_copy(known));
         }
         Ok(())
@@ -284,8 +284,8 @@ impl BootRecords {
     /// Records that a peer's log is missing entries it acknowledged to this node.
     pub(crate) fn found_reverted(&self, node: NodeId, data: DataId) {
         if lock(&self.heard).reverted.insert(node, data) != Some(data) {
-            tracing::error!(%node, "a node's log lacks what it had acknowledged: its data directory was put back from an \
-                older copy, or its disk has lost what it had synced. It is not heard any more; start it with --rejoin");
+            tracing::error!(%node, "peer's log is missing entries that it acknowledged: its data directory was restored from an older \
+                 copy, or its disk lost synced writes. Its messages are rejected from now on; start it with --rejoin");
             self.news.notify_one();
         }
     }
@@ -432,7 +432,7 @@ impl Inner {
                     }
                 }
                 Ok(Err(error)) if !std::mem::replace(&mut turns.failing, true) => {
-                    tracing::warn!(error = &error as &dyn std::error::Error, "the count of starts is not written");
+                    tracing::warn!(error = &error as &dyn std::error::Error, "cannot write the boot counter");
                 }
                 Ok(Err(_)) | Err(_) => {}
             }
@@ -449,9 +449,9 @@ impl Inner {
             let kind = command.kind();
             let decided_at = self.publisher.current().applied_index;
             match self.propose_own(command, decided_at, REGISTER_TIMEOUT).await {
-                Ok(receipt) if receipt.outcome.is_ok() => tracing::debug!(kind, "a boot is known"),
-                Ok(_) => tracing::warn!(kind, "what was heard of a node's data directory contradicts what is known"),
-                Err(error) => tracing::debug!(kind, %error, "a boot is not known yet"),
+                Ok(receipt) if receipt.outcome.is_ok() => tracing::debug!(kind, "boot registered"),
+                Ok(_) => tracing::warn!(kind, "a node's boot report contradicts the replicated state"),
+                Err(error) => tracing::debug!(kind, %error, "boot not registered yet"),
             }
         }
     }
@@ -466,7 +466,7 @@ impl Inner {
         let peers = self.peers.clone();
         let condemned = tasks::blocking(move || peers.boots.write(|dir| dir.condemn(why))).await;
         if !matches!(condemned, Ok(Ok(()))) {
-            tracing::warn!("it could not be written down that the data directory must not be used any more");
+            tracing::warn!("cannot mark the data directory as permanently unusable");
         }
         self.peers.boots.condemned.send_replace(Some(why));
     }

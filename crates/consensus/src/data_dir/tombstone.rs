@@ -43,7 +43,7 @@ impl Condemned {
     }
 
     /// Parses the output of [`Self::to_text`]. The outer `None` means that the text is invalid.
-    #[expect(clippy::option_option, reason = "a text may say that there is no mark")]
+    #[expect(clippy::option_option, reason = "valid text can encode the absence of a tombstone")]
     pub(crate) fn from_text(text: &str) -> Option<Option<Self>> {
         match text {
             "none" => return Some(None),

@@ -48,10 +48,10 @@ const BEGIN_TIMEOUT: Duration = Duration::from_secs(8);
 pub enum BackupFailed {
     #[error(transparent)]
     NoQuorum(#[from] NoQuorum),
-    #[error("the node makes {} backups already", limits::BACKUPS_AT_ONCE)]
+    #[error("the node already has {} backups in progress", limits::BACKUPS_AT_ONCE)]
     Busy,
     /// The node creating the backup aborted it.
-    #[error("the backup has ended early: {0}")]
+    #[error("the backup was aborted: {0}")]
     Ended(String),
 }
 
@@ -145,7 +145,9 @@ impl Replica {
         for follower in followers {
             match self.inner.backup_of(follower.id, request).await {
                 Ok(backup) => return Ok(backup),
-                Err(error) => tracing::info!(follower = %follower.id, %error, "another node makes the backup"),
+                Err(error) => {
+                    tracing::info!(follower = %follower.id, %error, "follower cannot create the backup; trying another node")
+                }
             }
         }
         self.inner.make_backup(request, deadline).await
@@ -160,15 +162,15 @@ impl Replica {
 impl Inner {
     /// Starts a backup on `follower`.
     async fn backup_of(&self, follower: NodeId, request: pb::BackupRequest) -> Result<Backup, BackupFailed> {
-        let mut peer = self.peer_client(follower, Traffic::Backup).ok_or_else(|| ended("it is not a member"))?;
+        let mut peer = self.peer_client(follower, Traffic::Backup).ok_or_else(|| ended("the node is not a member"))?;
         let begin = async {
             let mut messages = peer.backup(request).await?.into_inner();
             let first = messages.message().await?;
             Ok::<_, Status>(first.map(|first| (first, messages)))
         };
-        let begun = tokio::time::timeout(BEGIN_TIMEOUT, begin).await.map_err(|_| ended("it does not answer"))?;
+        let begun = tokio::time::timeout(BEGIN_TIMEOUT, begin).await.map_err(|_| ended("the node did not respond"))?;
         let begun = begun.inspect_err(|status| self.peers.heard(status)).map_err(|status| told(&status))?;
-        let (first, messages) = begun.ok_or_else(|| ended("it is empty"))?;
+        let (first, messages) = begun.ok_or_else(|| ended("the node sent an empty response"))?;
         let secrets = first.secrets;
         let messages = stream::iter([Ok(first)]).chain(messages);
         let pieces = messages.map(|message| message.map(|message| message.piece).map_err(|status| told(&status)));
@@ -226,7 +228,7 @@ async fn make(mut pieces: impl Iterator<Item = Vec<u8>> + Send + 'static, made: 
         match tokio::time::timeout(limits::BACKUP_READ_TIMEOUT, made.send(piece.map(Bytes::from))).await {
             Ok(Ok(())) if !is_over => {}
             Ok(_) => return,
-            Err(_) => return tracing::warn!("a backup ends early: its reader takes nothing"),
+            Err(_) => return tracing::warn!("backup aborted: timed out waiting for the reader"),
         }
     }
 }
@@ -238,7 +240,7 @@ fn taken(pieces: mpsc::Receiver<Option<Bytes>>) -> impl Stream<Item = Result<Byt
         match pieces.recv().await {
             Some(Some(piece)) => Some((Ok(piece), Some(pieces))),
             Some(None) => None,
-            None => Some((Err(ended("the node has given it up")), None)),
+            None => Some((Err(ended("the node stopped sending data")), None)),
         }
     })
 }

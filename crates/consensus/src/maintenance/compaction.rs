@@ -152,7 +152,7 @@ impl Inner {
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
-        tracing::info!(checkpoint, "the node is compacted");
+        tracing::info!(checkpoint, "compaction complete");
         Ok(())
     }
 }
@@ -160,13 +160,13 @@ impl Inner {
 /// Why a compaction did not complete. Old data may still be on disk.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CompactionError {
-    #[error("a compaction is under way")]
+    #[error("a compaction is already in progress")]
     UnderWay,
-    #[error("the files were not written and deleted in time")]
+    #[error("timed out rewriting and deleting the files")]
     Timeout,
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),
-    #[error("the files cannot be written anew: {0}")]
+    #[error("cannot rewrite the files: {0}")]
     Io(#[from] io::Error),
 }
 

@@ -50,7 +50,7 @@ impl Inner {
             match self.propose_own(command, published.applied_index, limits::REQUEST_DEADLINE).await {
                 Ok(receipt) if receipt.outcome.is_ok() => tokio::time::sleep(PAUSE).await,
                 Ok(_) => return,
-                Err(error) => return tracing::debug!(%error, "what was remembered for long enough stays for now"),
+                Err(error) => return tracing::debug!(%error, "garbage collection deferred"),
             }
         }
     }

@@ -96,7 +96,7 @@ impl Inner {
         }
         let checked = self.agreed_time().await;
         if checked.is_none() {
-            tracing::warn!("the clocks of too few nodes agree with this leader's: nothing is purged or destroyed");
+            tracing::warn!("too few nodes' clocks agree with the leader's; not purging secrets or destroying keys");
         }
         match agreement.after(checked) {
             Some(now) => self.purge_until(now).await,
@@ -116,7 +116,7 @@ impl Inner {
                 break false;
             }
             if let Err(error) = self.purge_some(&due, now, published.applied_index).await {
-                tracing::warn!(%error, "what was deleted is not purged yet");
+                tracing::warn!(%error, "cannot purge deleted resources yet");
                 break false;
             }
             self.tell_purged(&due, &published.state, &self.publisher.current().state);
@@ -129,7 +129,7 @@ impl Inner {
             tokio::time::sleep(PAUSE).await;
         };
         if secrets + keys + accounts.len() > 0 {
-            tracing::info!(secrets, keys, ?accounts, "what was deleted is purged");
+            tracing::info!(secrets, keys, ?accounts, "purged deleted resources");
         }
         has_more
     }
@@ -166,7 +166,7 @@ impl Inner {
 /// Why a purge pass stopped early.
 #[derive(Debug, thiserror::Error)]
 enum NotPurged {
-    #[error("the state has changed meanwhile")]
+    #[error("the state changed concurrently")]
     Refused,
     #[error(transparent)]
     NotProposed(#[from] ProposeError),

@@ -113,8 +113,8 @@ impl Inner {
                 tracing::error!(
                     peer = %id,
                     index = own.index,
-                    "a peer has another state than this node: `conclave cluster digest` shows which node stands alone. \
-                     Keep its data directory, and replace the node"
+                    "a peer's state differs from this node's. Run `conclave cluster digest` to find the node that \
+                     diverged, keep its data directory, and replace it"
                 );
             }
         }

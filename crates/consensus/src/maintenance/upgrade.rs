@@ -103,8 +103,8 @@ impl UpgradeStatus {
     fn must_agree(&self) -> Result<(), UpgradeError> {
         let Some(other) = self.differing.first() else { return Ok(()) };
         Err(UpgradeError::NotAllowed(format!(
-            "node {other} has another state than the node that was asked. `conclave cluster digest` shows which node \
-             stands alone: replace it. Nothing was changed"
+            "node {other}'s state differs from that of the node handling this request. Run `conclave cluster \
+             digest` to find the node that diverged, and replace it. Nothing was changed"
         )))
     }
 
@@ -114,11 +114,14 @@ impl UpgradeStatus {
             let why = match node {
                 Ok(NodeLevels { report, .. }) if report.known.has(level) => continue,
                 Ok(NodeLevels { version, report }) => {
-                    format!("node {id} runs conclave {version}, which knows {} and not level {level}", report.known)
+                    format!(
+                        "node {id} runs conclave {version}, which supports {} but not level {level} (cluster version)",
+                        report.known
+                    )
                 }
                 Err(why) => format!(
-                    "{why}, so it is not known whether it can take level {level}. Start it, or take it out with \
-                     `conclave cluster remove-node {id}`"
+                    "{why}, so it is unknown whether it supports level {level} (cluster version). Start it, or \
+                     remove it with `conclave cluster remove-node {id}`"
                 ),
             };
             return Err(UpgradeError::NotAllowed(format!("{why}. Nothing was changed")));
@@ -169,8 +172,8 @@ impl Replica {
             }
             if level == Level::FIRST {
                 return Err(UpgradeError::NotAllowed(
-                    "level 1 cannot be held: data of that level has no place for the wish. The level stays while one \
-                     node runs the release before. Nothing was changed"
+                    "level 1 (cluster version) does not support holds. To stay at this level, keep one node on the \
+                     previous release. Nothing was changed"
                         .to_owned(),
                 ));
             }
@@ -189,10 +192,12 @@ impl Replica {
         let deadline = Instant::now() + CHANGE_TIMEOUT;
         let status = self.inner.current_levels(deadline).await?;
         let Some(lower) = from.before() else {
-            return Err(UpgradeError::NotAllowed("level 1 is the first one. Nothing was changed".to_owned()));
+            return Err(UpgradeError::NotAllowed(
+                "level 1 is the lowest cluster version and cannot be reverted. Nothing was changed".to_owned(),
+            ));
         };
         if ![from, lower].contains(&status.level) {
-            let why = format!("the cluster has level {}, and not level {from}. Nothing was changed", status.level);
+            let why = format!("the cluster version is level {}, not level {from}. Nothing was changed", status.level);
             return Err(UpgradeError::NotAllowed(why));
         }
         status.must_all_know(lower)?;
@@ -222,7 +227,7 @@ impl Replica {
             asked.await.map(drop).map_err(|error| error.to_string())
         };
         if let Err(error) = done {
-            tracing::warn!(node = %id, error, "the files of a node still hold data of the level before");
+            tracing::warn!(node = %id, error, "a node's files still contain data from the reverted level");
         }
     }
 }
@@ -298,7 +303,7 @@ impl Inner {
         let rise = SetLevel { from: level, to: level.next(), held: false };
         match self.set_level(rise, Instant::now() + APPLY_TIMEOUT).await {
             Ok(()) => {}
-            Err(error) => tracing::warn!(%error, "the level has not risen yet"),
+            Err(error) => tracing::warn!(%error, "cannot raise the cluster version (level) yet"),
         }
     }
 
@@ -310,7 +315,7 @@ impl Inner {
         match receipt.outcome {
             Ok(_) => {
                 let SetLevel { from, to, held } = change;
-                tracing::info!(from = from.0, to = to.0, held, "the cluster has another level");
+                tracing::info!(from = from.0, to = to.0, held, "cluster version (level) changed");
                 Ok(())
             }
             Err(Refusal::Api(error)) => Err(UpgradeError::Refused(error)),
@@ -379,8 +384,9 @@ impl Inner {
             while self.applied_on(id).await < index {
                 if Instant::now() >= deadline {
                     return Err(UpgradeError::NotAllowed(format!(
-                        "node {id} does not answer or is behind. The level has fallen, and no older program can be \
-                         used yet: give `conclave cluster upgrade revert` again once the node is there"
+                        "node {id} is not responding or is behind. The cluster version (level) was lowered, but an \
+                         older binary cannot be used yet: run `conclave cluster upgrade revert` again once the node \
+                         is available"
                     )));
                 }
                 tokio::time::sleep(ASK_PAUSE).await;

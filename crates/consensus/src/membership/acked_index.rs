@@ -60,10 +60,10 @@ pub(crate) struct Answers {
 /// Why a response must be withheld from openraft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Withheld {
-    #[error("the log of the follower is shorter than what it has acknowledged")]
+    #[error("the follower's log is missing entries that it acknowledged")]
     Reverted,
     /// The response may have been reordered with a later one.
-    #[error("the follower's answer contradicts a later one")]
+    #[error("the follower's response contradicts a later one")]
     Overtaken,
 }
 

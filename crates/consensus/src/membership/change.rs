@@ -50,7 +50,7 @@ type ChangeResult = Result<ClientWriteResponse<Config>, RaftError<Config, Client
 pub enum MembershipError {
     #[error("no leader is known")]
     NoLeader,
-    #[error("node {0} is a member at another address")]
+    #[error("node {0} is already a member with a different address")]
     IdTaken(NodeId),
     /// The change timed out partway. The message describes its progress, and a retry resumes from there.
     #[error("{0}")]
@@ -102,7 +102,7 @@ impl Inner {
         let changed = self.change_on(leader, id, Change::Add(add));
         let changed = tokio::time::timeout(FORWARDED_ADD_TIMEOUT, changed).await;
         changed.map_err(|_| {
-            MembershipError::Unfinished(format!("node {leader} leads and does not answer. {}", look(id)))
+            MembershipError::Unfinished(format!("the leader, node {leader}, did not respond. {}", look(id)))
         })?
     }
 
@@ -130,7 +130,9 @@ impl Inner {
             // The retry goes to the new leader, which checks that the remaining voters have a quorum.
             return match self.transfer_leader(None).await {
                 Ok(_) => Err(MembershipError::NoLeader),
-                Err(error) => Err(MembershipError::NotAllowed(format!("node {id} leads, and {error}"))),
+                Err(error) => {
+                    Err(MembershipError::NotAllowed(format!("cannot remove node {id} while it is the leader: {error}")))
+                }
             };
         }
         if leader == self.id {
@@ -163,7 +165,7 @@ impl Inner {
 
     pub(crate) async fn add_node_here(&self, id: NodeId, member: Member) -> Result<BTreeSet<NodeId>, MembershipError> {
         if !wire::is_node_id(id) {
-            return Err(MembershipError::NotAllowed("node ids begin at 1".to_owned()));
+            return Err(MembershipError::NotAllowed("node IDs start at 1".to_owned()));
         }
         if self.removed().contains(&id) {
             return Err(MembershipError::NotAllowed(not_given_again(id)));
@@ -209,7 +211,7 @@ impl Inner {
             return Ok(());
         }
         Err(MembershipError::NotAllowed(format!(
-            "node {id} runs another release, which knows {known}, and the cluster has level {level}. Install the \
+            "node {id} runs a release that supports {known}, but the cluster version is level {level}. Install the \
              release that the other nodes run. Nothing was changed"
         )))
     }
@@ -225,16 +227,16 @@ impl Inner {
     /// Describes how far adding a node got before it timed out.
     pub(crate) fn how_far(&self, id: NodeId) -> String {
         if self.voters().contains(&id) {
-            format!("node {id} is a voter, but no quorum has confirmed it yet. {}", look(id))
+            format!("node {id} was promoted to voter, but no quorum has confirmed the change yet. {}", look(id))
         } else if self.node(id).is_some() {
             format!(
-                "node {id} is a learner now and has not caught up within {} s. It stays a learner, without a vote, and \
-                 goes on catching up. Give the same command again to make it a voter, or take it out with `conclave \
-                 cluster remove-node {id}`",
+                "node {id} was added as a learner but has not caught up within {} s. It remains a non-voting \
+                 learner and continues to catch up. Run the same command again to promote it, or remove it with \
+                 `conclave cluster remove-node {id}`",
                 ADD_TIMEOUT.as_secs()
             )
         } else {
-            format!("node {id} was not added: no quorum has confirmed it. {}", look(id))
+            format!("node {id} was not added: no quorum confirmed the change. {}", look(id))
         }
     }
 
@@ -246,9 +248,9 @@ impl Inner {
         let Some(mut client) = self.peer_client(id, Traffic::Command) else { return Ok(()) };
         match tokio::time::timeout(ASK_TIMEOUT, client.local_status(pb::LocalStatusRequest {})).await {
             Ok(Err(status)) if eviction::says_other_data(&status) => Err(MembershipError::NotAllowed(format!(
-                "node {id} is a member and has lost its data, so it does not come back under this id. Take the id out with \
-                 `conclave cluster remove-node {id}`, and give the machine a new one, as in \"Replace a node\" in \
-                 deploy/README.md"
+                "node {id} is a member that has lost its data, so it cannot rejoin under this ID. Remove it with \
+                 `conclave cluster remove-node {id}` and give the machine a new ID. See \"Replace a node\" in the \
+                 manual"
             ))),
             _ => Ok(()),
         }
@@ -259,8 +261,8 @@ impl Inner {
         match WrongServer::of(status) {
             // Client port certificates are issued by a different CA than node certificates.
             Some(WrongServer::Stranger) => {
-                "what answers there is no node of this cluster. --peer-addr is the port for the other nodes, 7401 unless you \
-                 chose another; clients have a port of their own"
+                "the server at that address is not a node of this cluster. --peer-addr must be the peer port (7401 \
+                 by default), not the client port"
                     .to_owned()
             }
             Some(WrongServer::UntrustedCa(cas)) => format!(
@@ -272,7 +274,7 @@ impl Inner {
                 let members = self.members();
                 let owner = members.iter().find(|(_, member)| member.peer_address == address);
                 let owner = owner.map_or_else(|| "another node".to_owned(), |(owner, _)| format!("node {owner}"));
-                format!("{owner} does, under its own certificate")
+                format!("that address belongs to {owner}, according to its certificate")
             }
             None => root_cause(status),
         }
@@ -284,7 +286,7 @@ impl Inner {
     pub(crate) async fn newcomer(&self, id: NodeId, member: &Member) -> Result<Newcomer, MembershipError> {
         let refused = |why: &str| {
             let address = &member.peer_address;
-            MembershipError::NotAllowed(format!("node {id} does not answer at {address}: {why}. Nothing was changed"))
+            MembershipError::NotAllowed(format!("cannot reach node {id} at {address}: {why}. Nothing was changed"))
         };
         let node = Node { member: member.clone(), ..Node::default() };
         let mut client = self.peers.client(id, &node, Traffic::Command).map_err(|error| refused(&error.to_string()))?;
@@ -312,7 +314,7 @@ impl Inner {
                     why
                 }
                 Ok(Err(status)) => return Err(refused(status.message())),
-                Err(_) => "no answer".to_owned(),
+                Err(_) => "no response".to_owned(),
             };
             if Instant::now() >= deadline {
                 return Err(refused(&why));
@@ -326,7 +328,7 @@ impl Inner {
             return Err(MembershipError::NoLeader);
         }
         if !wire::is_node_id(id) {
-            return Err(MembershipError::NotAllowed("node ids begin at 1".to_owned()));
+            return Err(MembershipError::NotAllowed("node IDs start at 1".to_owned()));
         }
         if self.node(id).is_none() && self.removed().contains(&id) {
             return Ok(self.voters());
@@ -334,7 +336,9 @@ impl Inner {
         let removed = async {
             let _turn = self.changing.lock().await;
             if self.removed().len() >= REMOVED_NODES {
-                return Err(MembershipError::NotAllowed(format!("{REMOVED_NODES} nodes were removed already")));
+                return Err(MembershipError::NotAllowed(format!(
+                    "the limit of {REMOVED_NODES} removed nodes has been reached"
+                )));
             }
             if self.voters().contains(&id) {
                 self.quorum_without(id).await?;
@@ -376,7 +380,7 @@ impl Inner {
         let same = || ChangeMembers::SetNodes(BTreeMap::new());
         let shown = change(|| self.raft.change_membership(same(), true));
         let shown = tokio::time::timeout(self.patience.sign_of_life, shown).await.map_err(|_| {
-            let why = "the cluster has no quorum now, and nobody can be removed without one. Start another voter";
+            let why = "the cluster has no quorum, which is required to remove a node. Start another voter";
             MembershipError::NotAllowed(why.to_owned())
         })??;
         let mut metrics = self.raft.metrics();
@@ -393,8 +397,8 @@ impl Inner {
         match tokio::time::timeout(self.patience.sign_of_life, enough).await {
             Ok(enough) => enough,
             Err(_) => Err(MembershipError::NotAllowed(format!(
-                "without node {id} the cluster would have no quorum: of the {} voters that would remain, {needed} have \
-                 to answer and to take what is written. Start them, or remove first what is gone",
+                "without node {id} the cluster would have no quorum: of the {} remaining voters, {needed} must be \
+                 reachable and able to write. Start them, or remove the failed nodes first",
                 remaining.len()
             ))),
         }
@@ -450,7 +454,7 @@ impl Inner {
 
 /// Returns advice for a change whose outcome is unknown.
 fn look(id: NodeId) -> String {
-    format!("Look at `conclave cluster status`; to give the command again for node {id} is harmless")
+    format!("Check `conclave cluster status`; it is safe to run the command again for node {id}")
 }
 
 /// Returns the innermost cause of a failed RPC. The outer errors say only that it failed.
@@ -463,7 +467,7 @@ fn root_cause(status: &tonic::Status) -> String {
 }
 
 fn last_voter(id: NodeId) -> MembershipError {
-    MembershipError::NotAllowed(format!("node {id} is the last voter: without it there is no cluster"))
+    MembershipError::NotAllowed(format!("node {id} is the last voter and cannot be removed"))
 }
 
 /// Applies a membership change, retrying while another is in progress, and returns its log index. The caller must apply

@@ -23,8 +23,8 @@ pub(crate) fn encode(membership: &Membership) -> Vec<u8> {
 
 pub(crate) fn decode(bytes: &[u8]) -> Result<Membership, Malformed> {
     let Some((FIRST_VERSION..=VERSION, rest)) = bytes.split_first() else {
-        return Err(Malformed("with a membership of an unknown version"));
+        return Err(Malformed("unknown membership version"));
     };
-    let message = pb::Membership::decode(rest).map_err(|_| Malformed("with a membership that cannot be decoded"))?;
+    let message = pb::Membership::decode(rest).map_err(|_| Malformed("cannot decode the membership"))?;
     wire::membership_from(message)
 }

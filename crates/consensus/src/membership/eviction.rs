@@ -40,7 +40,7 @@ const REMOVED: &str = "the id of this node was removed from the cluster";
 /// Status message for a request addressed to another data directory. Peers compare it verbatim.
 const OTHER_DATA: &str = "this node has another data directory than the one that is meant";
 /// Status message from a node that is not participating in Raft.
-pub(crate) const IN_DOUBT: &str = "this node's data directory is an older copy, or may be one";
+pub(crate) const IN_DOUBT: &str = "this node's data directory is, or may be, an older copy";
 /// Metadata key for the data directory that a request is addressed to.
 pub(crate) const DATA_METADATA: &str = "conclave-data";
 
@@ -70,22 +70,23 @@ impl fmt::Display for Expelled {
             Self::Superseded(life) => {
                 return write!(
                     f,
-                    "The cluster went on without this node ({life}), so it serves no requests. Ask another node."
+                    "The cluster was restored from a backup without this node ({life}), so it cannot serve \
+                     requests. Use another node."
                 );
             }
             Self::Removed => {
-                "This node was removed from the cluster and serves no requests. Ask another node. Its id is not used \
-                 again."
+                "This node was removed from the cluster and cannot serve requests. Use another node. The removed ID \
+                 cannot be reused."
             }
             Self::OtherData => {
-                "The cluster knows this node's id with another data directory, so this one serves no requests. Ask \
-                 another node. A node that lost its data does not come back under its id: take the id out with `conclave \
-                 cluster remove-node`, and give the machine a new one with `conclave operator issue-node`, as in \"Replace \
-                 a node\" in deploy/README.md."
+                "This node's ID belongs to another data directory, so it cannot serve requests. Use another node. A \
+                 node that has lost its data cannot rejoin under the same ID: remove the ID with `conclave cluster \
+                 remove-node`, and give the machine a new one with `conclave operator issue-node`. See \"Replace a \
+                 node\" in the manual."
             }
             Self::OlderCopy => {
-                "This node's data directory is an older copy of what the node had, so it serves no requests. Ask another \
-                 node. Set the copy aside with `conclave server --rejoin` and join under a new id."
+                "This node's data directory is an older copy, so it cannot serve requests. Use another node. Move \
+                 the copy aside with `conclave server --rejoin` and join under a new ID."
             }
         })
     }
@@ -122,7 +123,7 @@ impl Standing {
     pub(crate) fn expel(&self, why: Expelled) {
         let is_new = self.expelled.send_if_modified(|standing| standing.replace(why).is_none());
         if is_new {
-            tracing::error!(reason = %why, "this node does not belong to its cluster any more");
+            tracing::error!(reason = %why, "this node no longer belongs to the cluster");
         }
     }
 
@@ -138,7 +139,7 @@ impl Standing {
             return;
         }
         if !self.doubt.swap(true, Ordering::Relaxed) {
-            tracing::warn!("a peer says that this node's data directory is an older copy; the voters are asked");
+            tracing::warn!("a peer reports that this node's data directory is an older copy; checking with the voters");
         }
         self.ask();
     }
@@ -151,14 +152,14 @@ impl Standing {
         if self.doubt.load(Ordering::Relaxed) {
             *self.refuted.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
             self.doubt.store(false, Ordering::Relaxed);
-            tracing::warn!("most voters know nothing against this node's data directory, and it goes on");
+            tracing::warn!("a majority of voters accept this node's data directory; resuming");
         }
     }
 
     /// Records that this node, which has no membership, received a request addressed to another data directory.
     pub(crate) fn is_not_meant(&self) {
         if !self.is_other.swap(true, Ordering::Relaxed) {
-            tracing::error!(reason = %Expelled::OtherData, "this node is not the one that its peers know");
+            tracing::error!(reason = %Expelled::OtherData, "peers expect a different data directory for this node ID");
         }
     }
 }
@@ -273,5 +274,5 @@ pub(crate) fn is_meant(named: Option<&str>, own: crate::data_dir::node_file::Dat
 
 /// Returns the error message for an attempt to reuse a removed ID.
 pub(crate) fn not_given_again(id: NodeId) -> String {
-    format!("node {id} was removed from the cluster, and its id is not given again")
+    format!("node {id} was removed from the cluster, and its ID cannot be reused")
 }

@@ -44,18 +44,18 @@ pub enum TransferError {
     #[error("node {0} is not a voter")]
     NotAVoter(NodeId),
     /// No target was specified, and no other voter can take over.
-    #[error("no other voter answers and has the log")]
+    #[error("no other voter is reachable and up to date")]
     NobodyReady,
     /// The target cannot take over now. Nothing was changed.
-    #[error("node {id} cannot lead now: {why}")]
+    #[error("node {id} cannot become leader now: {why}")]
     NotReady { id: NodeId, why: String },
-    #[error("node {asked} was told to lead, and node {leader} was elected")]
+    #[error("leadership was offered to node {asked}, but node {leader} was elected")]
     AnotherLeads { asked: NodeId, leader: NodeId },
     /// The transfer was or may have been started, but no new leader is known yet.
-    #[error("it is not known whether leadership was handed over: {0}. Look at `conclave cluster status`")]
+    #[error("the outcome of the leadership transfer is unknown: {0}. Check `conclave cluster status`")]
     Unknown(String),
     /// The leader rejected the request or was unreachable. Nothing was changed.
-    #[error("leadership was not handed over: {0}")]
+    #[error("leadership was not transferred: {0}")]
     Refused(String),
 }
 
@@ -82,8 +82,8 @@ impl TransferError {
             (Code::FailedPrecondition, Some(id)) => Self::NotReady { id, why },
             (Code::FailedPrecondition, None) => Self::NobodyReady,
             (Code::Aborted | Code::PermissionDenied, _) => Self::Refused(why),
-            _ if !was_sent(status) => Self::Refused(format!("node {leader} leads and cannot be reached")),
-            _ => Self::Unknown(format!("the answer of node {leader}, which led, was lost ({why})")),
+            _ if !was_sent(status) => Self::Refused(format!("the leader, node {leader}, is unreachable")),
+            _ => Self::Unknown(format!("the response from node {leader}, the last known leader, was lost ({why})")),
         }
     }
 }
@@ -146,7 +146,7 @@ impl Inner {
                 self.peers.heard(&status);
                 Err(TransferError::from_status(&status, leader, to))
             }
-            Err(_) => Err(TransferError::Unknown(format!("node {leader}, which led, does not answer"))),
+            Err(_) => Err(TransferError::Unknown(format!("node {leader}, the last known leader, is not responding"))),
         }
     }
 
@@ -176,7 +176,7 @@ impl Inner {
                 _ => return Err(self.not_ready(to).await),
             }
         };
-        tracing::info!(to = %next, "leadership is handed over");
+        tracing::info!(to = %next, "transferring leadership");
         let told = self.raft.trigger().transfer_leader(next).await;
         told.map_err(|error| TransferError::Refused(error.to_string()))?;
         let elected = tokio::select! {
@@ -184,7 +184,11 @@ impl Inner {
             // The whole cluster is shutting down, and the target has exited in the meantime.
             () = self.nobody_to_lead(None) => None,
         };
-        let unknown = || TransferError::Unknown(format!("node {next} was told to lead and has not said that it does"));
+        let unknown = || {
+            TransferError::Unknown(format!(
+                "node {next} was asked to take over but has not confirmed that it is the leader"
+            ))
+        };
         as_asked(to, elected.ok_or_else(unknown)?)
     }
 
@@ -203,11 +207,11 @@ impl Inner {
     async fn not_ready(&self, to: Option<NodeId>) -> TransferError {
         let Some(id) = to else { return TransferError::NobodyReady };
         let why = match self.readiness(id).await {
-            Readiness::Silent => "it does not answer",
-            Readiness::Stopping => "it is about to stop",
+            Readiness::Silent => "it is not responding",
+            Readiness::Stopping => "it is shutting down",
             Readiness::Sealed => "it is sealed",
-            Readiness::WithoutTrail => "its audit trail takes no records",
-            Readiness::Ready => "it lacks the end of the log, or its disk does not take what is written",
+            Readiness::WithoutTrail => "its audit trail is not accepting records",
+            Readiness::Ready => "its log is behind, or its disk is not completing writes",
         };
         TransferError::NotReady { id, why: why.to_owned() }
     }
@@ -284,11 +288,13 @@ impl Inner {
         let began = Instant::now();
         match self.hand_over(None).await {
             Ok(leader) => {
-                tracing::info!(%leader, took = ?began.elapsed(), "another node leads");
+                tracing::info!(%leader, took = ?began.elapsed(), "leadership transferred");
                 // Stay up briefly to redirect nodes that have not learned of the new leader yet.
                 tokio::time::sleep(limits::LEADER_RETRY_PAUSE).await;
             }
-            Err(error) => tracing::warn!(%error, "this node stops as the leader; the others will elect one"),
+            Err(error) => {
+                tracing::warn!(%error, "stopping without transferring leadership; the other nodes will hold an election")
+            }
         }
     }
 }

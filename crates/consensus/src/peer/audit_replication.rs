@@ -174,10 +174,10 @@ pub(crate) async fn lead_with_trail(inner: Weak<Inner>) {
         }
         match inner.hand_over(None).await {
             Ok(leader) => {
-                tracing::warn!(%leader, "another node leads, since the audit trail of this one takes no records");
+                tracing::warn!(%leader, "transferred leadership because this node's audit trail is not accepting records");
             }
             Err(error) => {
-                tracing::warn!(%error, "this node leads, although its audit trail takes no records");
+                tracing::warn!(%error, "this node's audit trail is not accepting records, but leadership cannot be transferred");
                 pause = FAILED_PAUSE;
             }
         }

@@ -16,9 +16,9 @@ use crate::replica::Replica;
 /// Why this node cannot issue a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
-    #[error("the cluster has no {} authority", .0.name())]
+    #[error("the cluster has no {} certificate authority", .0.name())]
     None(AuthorityRole),
-    #[error("the key of the authority cannot be opened")]
+    #[error("cannot decrypt the certificate authority's key")]
     Sealed(#[from] OpenError),
     /// The CA key or certificate is unusable, or signing failed.
     #[error(transparent)]

@@ -357,10 +357,10 @@ impl Connection {
         let change = self.contact.note(error.is_none(), Instant::now(), adaptive_clock::stretch(self.peers.silence));
         match (change, error) {
             (Some(ContactChange::Lost), Some(error)) => {
-                tracing::warn!(peer = %self.target, %error, "a peer does not answer heartbeats");
+                tracing::warn!(peer = %self.target, %error, "peer is not responding to heartbeats");
             }
-            (Some(ContactChange::Found), _) => tracing::info!(peer = %self.target, "the peer answers again"),
-            (_, Some(error)) => tracing::debug!(peer = %self.target, %error, "a heartbeat was not answered"),
+            (Some(ContactChange::Found), _) => tracing::info!(peer = %self.target, "peer is responding again"),
+            (_, Some(error)) => tracing::debug!(peer = %self.target, %error, "heartbeat failed"),
             (_, None) => {}
         }
     }
@@ -443,7 +443,7 @@ impl RaftNetworkV2<Config> for Connection {
             let results = responses.map(move |item| match item {
                 Ok(_) if peers.boots.is_reverted(target) => Err(withheld(Withheld::Reverted)),
                 Ok(_) if peers.barrier.oldest_term() != oldest_term => {
-                    Err(RpcError::Unreachable(Unreachable::from_string("a barrier term was retired")))
+                    Err(RpcError::Unreachable(Unreachable::from_string("a barrier key term was retired")))
                 }
                 Ok(response) => answers.take(wire::stream_result_from(response).map_err(malformed)?).map_err(withheld),
                 Err(status) => Err(unreachable_peer(&status)),
@@ -488,7 +488,7 @@ impl RaftNetworkV2<Config> for Connection {
         let parts = Parts { vote: Some(wire::vote_to(&vote)), keyring, chunks, taken };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            () = stalled(progress) => Err(StreamingError::Unreachable(Unreachable::from_string("the transfer stalls"))),
+            () = stalled(progress) => Err(StreamingError::Unreachable(Unreachable::from_string("the snapshot transfer stalled"))),
             sent = client.snapshot(parts.made_ahead()) => {
                 let response = sent.map_err(|status| {
                     self.peers.heard(&status);

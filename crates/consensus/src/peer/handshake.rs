@@ -41,16 +41,16 @@ pub(crate) enum Refused {
     #[error("the node is sealed")]
     Sealed,
     /// The peer reports that this node was removed from the cluster.
-    #[error("the node says that the id of this one was removed from the cluster")]
+    #[error("the peer reports that this node's ID was removed from the cluster")]
     Removed,
     /// The peer rejected this node's proof.
-    #[error("the two nodes hold no barrier term in common: the keyring of one is too old")]
+    #[error("the two nodes have no barrier key term in common: one of their keyrings is too old")]
     Caller,
     /// The server's proof is invalid. It may have a node certificate but no key term.
-    #[error("the node has not proven that it holds a barrier term")]
+    #[error("the node has not proven that it holds a barrier key term")]
     Serving,
     /// The caller did not present a valid proof.
-    #[error("the caller has not proven that it holds a barrier term")]
+    #[error("the caller has not proven that it holds a barrier key term")]
     Unproven,
 }
 
@@ -258,7 +258,7 @@ fn warn_of(caller: NodeId) {
     let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
     if warned.is_none_or(|at| at.elapsed() >= WARNING_PAUSE) {
         *warned = Some(Instant::now());
-        tracing::warn!(%caller, "a caller with a node certificate could not prove a barrier term and was refused");
+        tracing::warn!(%caller, "rejected a caller that has a node certificate but could not prove a barrier key term");
     }
 }
 

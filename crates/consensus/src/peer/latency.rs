@@ -178,11 +178,12 @@ impl RoundTrips {
             tracing::warn!(
                 ?round_trip,
                 ?heartbeat,
-                "the round trip to a quorum is too long for raft's intervals: set `[raft] heartbeat_ms = {}` on all nodes",
+                "the round trip to a quorum is too long for the raft timeouts: set `[raft] heartbeat_ms = {}` on \
+                 all nodes",
                 (round_trip * 2).as_millis()
             );
         } else {
-            tracing::info!(?round_trip, ?heartbeat, "raft's intervals follow the round trip to a quorum");
+            tracing::info!(?round_trip, ?heartbeat, "adjusted the raft timeouts to the round trip to a quorum");
         }
     }
 }
@@ -240,10 +241,10 @@ impl Inner {
             %to,
             own_round_trip = ?own.unwrap_or_default(),
             its_round_trip = ?its,
-            "this leader is much farther from a quorum than another voter, and hands over"
+            "transferring leadership to a voter with much lower latency to a quorum"
         );
         if let Err(error) = self.hand_over(Some(to)).await {
-            tracing::warn!(%error, "the leadership stays far from a quorum");
+            tracing::warn!(%error, "cannot transfer leadership to the voter with lower latency");
         }
     }
 }

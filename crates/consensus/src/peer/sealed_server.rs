@@ -93,7 +93,7 @@ impl Raft for SealedPeer {
     async fn local_seal(&self, _: Request<pb::LocalSealRequest>) -> Result<Response<pb::LocalSealResponse>, Status> {
         let mark = self.mark.clone();
         let marked = tasks::blocking(move || mark()).await.map_err(io::Error::other);
-        marked.flatten().map_err(|error| Status::internal(format!("the seal cannot be kept: {error}")))?;
+        marked.flatten().map_err(|error| Status::internal(format!("cannot persist the seal: {error}")))?;
         Ok(Response::new(pb::LocalSealResponse {}))
     }
 

@@ -104,7 +104,7 @@ impl PeerService {
         if identity.cluster == self.inner.cluster {
             Ok(identity.node)
         } else {
-            Err(Status::permission_denied("a node of another cluster"))
+            Err(Status::permission_denied("the caller belongs to another cluster"))
         }
     }
 
@@ -155,7 +155,7 @@ fn must_be_from(sender: NodeId, vote: &Vote) -> Result<(), Status> {
     if vote.leader_id.node_id == sender {
         Ok(())
     } else {
-        Err(Status::permission_denied("the vote is of another node than the certificate"))
+        Err(Status::permission_denied("the vote does not belong to the node named in the certificate"))
     }
 }
 
@@ -218,7 +218,7 @@ impl Inner {
         if !self.outlived.swap(true, Ordering::Relaxed) {
             tracing::error!(%sender, applied = applied.index, "the leader has lost entries that this node has applied");
         }
-        Err(Status::failed_precondition("the sender has lost entries that the cluster had acknowledged"))
+        Err(Status::failed_precondition("the sender has lost entries that the cluster acknowledged"))
     }
 }
 
@@ -249,7 +249,7 @@ impl Raft for PeerService {
                 Ok(request)
             });
             if let Err(status) = &request {
-                tracing::debug!(%sender, code = ?status.code(), "append stream ends");
+                tracing::debug!(%sender, code = ?status.code(), "closing append stream");
             }
             future::ready(request.ok())
         });
@@ -295,17 +295,20 @@ impl Raft for PeerService {
     ) -> Result<Response<pb::SnapshotResponse>, Status> {
         use pb::snapshot_request::Part;
         let sender = self.sender(&request)?;
-        let _only =
-            self.inner.receiving.try_lock().map_err(|_| Status::resource_exhausted("one snapshot at a time"))?;
+        let _only = self
+            .inner
+            .receiving
+            .try_lock()
+            .map_err(|_| Status::resource_exhausted("another snapshot is already being received"))?;
         let mut parts = request.into_inner();
         let Some(Part::Vote(vote)) = next_part(&mut parts).await? else {
-            return Err(Malformed("with a snapshot that does not begin with a vote").into());
+            return Err(Malformed("the snapshot does not start with a vote").into());
         };
         let vote = wire::vote_from(Some(vote))?;
         must_be_from(sender, &vote)?;
         let snapshot = self.receive(parts).await?;
         if snapshot.meta.last_log_id.is_some_and(|last| last.leader_id > vote.leader_id) {
-            return Err(Malformed("with a snapshot that is newer than its sender's term").into());
+            return Err(Malformed("the snapshot is newer than the sender's Raft term").into());
         }
         self.inner.must_keep_applied(sender, snapshot.meta.last_log_id)?;
         tracing::info!(%sender, index = snapshot.meta.last_log_id.map(|id| id.index), "snapshot received");
@@ -364,7 +367,7 @@ impl Raft for PeerService {
         // Peers use this RPC to check whether they have been evicted, and an evicted node's view of them is no longer
         // updated.
         if self.inner.expelled().is_some() {
-            return Err(Status::failed_precondition("this node does not belong to its cluster any more"));
+            return Err(Status::failed_precondition("this node no longer belongs to the cluster"));
         }
         let status = wire::status_to(&self.inner.status(), self.inner.version, self.inner.data);
         let (stopping, without_trail) = (self.inner.is_stopping(), !self.inner.takes_records());
@@ -421,7 +424,7 @@ impl Raft for PeerService {
         use pb::change_membership_request::Change;
         use pb::change_membership_response::Result as Answer;
         self.member(&request)?;
-        let changed = match request.into_inner().change.ok_or(Malformed("without a change of the membership"))? {
+        let changed = match request.into_inner().change.ok_or(Malformed("missing membership change"))? {
             Change::Add(add) => {
                 let member = Member { peer_address: add.peer_address, client_address: add.client_address };
                 Box::pin(self.inner.add_node_here(NodeId(add.id), member)).await
@@ -479,7 +482,7 @@ impl Raft for PeerService {
         request: Request<pb::LocalSealRequest>,
     ) -> Result<Response<pb::LocalSealResponse>, Status> {
         let sender = self.member(&request)?;
-        tracing::warn!(%sender, "the node is asked to seal itself");
+        tracing::warn!(%sender, "sealing this node at a peer's request");
         let custody = self.inner.custody.clone();
         tasks::blocking(move || custody.seal()).await.map_err(fatal)?.map_err(fatal)?;
         Ok(self.answer(pb::LocalSealResponse {}))
@@ -492,7 +495,7 @@ impl Raft for PeerService {
         match Box::pin(self.terms_for(request)).await {
             Ok(given) => Ok(self.answer(given)),
             Err(status) => {
-                tracing::warn!(why = status.message(), "a node is not given the barrier terms");
+                tracing::warn!(why = status.message(), "rejected a peer's request for the barrier key terms");
                 Err(status)
             }
         }
@@ -510,10 +513,10 @@ impl PeerService {
         let leaf = connection.leaf.ok_or_else(|| Status::unauthenticated("no node certificate"))?;
         let asking = identity.node;
         if identity.cluster != self.inner.cluster {
-            return Err(Status::permission_denied("a node of another cluster"));
+            return Err(Status::permission_denied("the caller belongs to another cluster"));
         }
         if !self.inner.custody.gives_terms() {
-            return Err(Status::failed_precondition("peer unseal is off on this node"));
+            return Err(Status::failed_precondition("peer unseal is disabled on this node"));
         }
         if self.inner.peers.is_mute() || self.inner.peers.standing.current().is_some() {
             return Err(Status::permission_denied("this node does not belong to the cluster"));
@@ -521,7 +524,7 @@ impl PeerService {
         let binding = unseal::binding(asking, self.inner.id);
         let message = unseal::signed(self.inner.cluster, &binding, &request.public_key);
         if !net::tls::verify_node_signature(&leaf, &message, &request.signature) {
-            return Err(Status::permission_denied("the key is not signed by the node's certificate"));
+            return Err(Status::permission_denied("the transfer key's signature does not match the node certificate"));
         }
         // Pass the read barrier to see any removals that this node has not applied yet.
         let deadline = Instant::now() + limits::FORWARD_TIMEOUT;
@@ -535,11 +538,11 @@ impl PeerService {
         let (custody, address) = (self.inner.custody.clone(), connection.peer_addr);
         let recorded = tasks::blocking(move || custody.record_transfer(asking, address));
         if !recorded.await.map_err(fatal)?.map_err(fatal)? {
-            return Err(Status::resource_exhausted("the node has been given the terms too often"));
+            return Err(Status::resource_exhausted("the node has received the barrier key terms too often recently"));
         }
         let transfer = self.inner.barrier.seal_for(&request.public_key, &binding);
         let transfer = transfer.map_err(|error| Status::invalid_argument(error.to_string()))?.into();
-        tracing::warn!(%asking, %address, "the node is given the barrier terms");
+        tracing::warn!(%asking, %address, "sending the barrier key terms to a sealed peer");
         // Read the keyring after the terms, because a new one may have been applied since the read barrier. If the
         // caller receives a term that this keyring lacks, because its command is still being applied, it retries.
         let keyring = self.inner.publisher.current().state.keyring().map(|keyring| wire::keyring_to(keyring));
@@ -567,7 +570,7 @@ impl PeerService {
                     self.take_keyring(keyring).await?;
                     continue;
                 }
-                pb::snapshot_request::Part::Vote(_) => return Err(Malformed("with two votes in a snapshot").into()),
+                pb::snapshot_request::Part::Vote(_) => return Err(Malformed("the snapshot contains two votes").into()),
             };
             let pushed = tasks::blocking(move || receiver.push(&chunk).map(|()| receiver));
             receiver = pushed.await.map_err(fatal)?.map_err(|error| {
@@ -586,13 +589,13 @@ impl PeerService {
 
 async fn next_part(parts: &mut Streaming<pb::SnapshotRequest>) -> Result<Option<pb::snapshot_request::Part>, Status> {
     match parts.message().await? {
-        Some(request) => Ok(Some(request.part.ok_or(Malformed("with an empty snapshot part"))?)),
+        Some(request) => Ok(Some(request.part.ok_or(Malformed("empty snapshot part"))?)),
         None => Ok(None),
     }
 }
 
 /// Logs and reports a rejected snapshot. The sender retries after a delay.
 fn receive_failed(error: impl std::error::Error + 'static) -> Status {
-    tracing::warn!(error = &error as &dyn std::error::Error, "snapshot refused");
+    tracing::warn!(error = &error as &dyn std::error::Error, "snapshot rejected");
     Status::data_loss(format!("snapshot: {error}"))
 }

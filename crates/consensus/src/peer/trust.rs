@@ -97,7 +97,7 @@ fn give(trust: &PeerTrust, to: &PeerDialer) {
     if let Err(error) = trust.give(to) {
         tracing::error!(
             error = &error as &dyn std::error::Error,
-            "the authorities of nodes in the state cannot be used"
+            "cannot use the node certificate authorities in the replicated state"
         );
     }
 }
@@ -116,9 +116,12 @@ impl Inner {
         }
         let end = Command::DropAuthority(DropAuthority { role, number });
         match self.propose_own(end, published.applied_index, DROP_TIMEOUT).await.map(|receipt| receipt.outcome) {
-            Ok(Ok(_)) => tracing::info!(number, "all nodes have the new authority; the one before it counts no more"),
-            Ok(Err(refusal)) => tracing::warn!(?refusal, "the former authority of nodes is still trusted"),
-            Err(error) => tracing::warn!(%error, "the former authority of nodes is still trusted"),
+            Ok(Ok(_)) => tracing::info!(
+                number,
+                "all nodes have certificates from the new CA; the previous CA is no longer trusted"
+            ),
+            Ok(Err(refusal)) => tracing::warn!(?refusal, "cannot drop the previous node CA; it is still trusted"),
+            Err(error) => tracing::warn!(%error, "cannot drop the previous node CA; it is still trusted"),
         }
     }
 }

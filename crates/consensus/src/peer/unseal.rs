@@ -24,12 +24,12 @@ const LABEL: &[u8] = b"conclave/peer-unseal/v1";
 
 /// No peer provided the key terms. Holds the reason for each peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("no peer gave the barrier terms: {}", list(.0))]
+#[error("no peer provided the barrier key terms: {}", list(.0))]
 pub struct TermsRefused(pub Vec<(NodeId, String)>);
 
 fn list(refusals: &[(NodeId, String)]) -> String {
     if refusals.is_empty() {
-        return "none is known".to_owned();
+        return "no peers are known".to_owned();
     }
     refusals.iter().map(|(id, why)| format!("node {id}: {why}")).collect::<Vec<_>>().join("; ")
 }
@@ -55,9 +55,9 @@ pub async fn ask_for_terms(
     for (peer, address) in peers.members.iter().filter(|(peer, _)| **peer != dialer.node()) {
         match tokio::time::timeout(ASK_TIMEOUT, ask(dialer, cluster, *peer, address)).await {
             Ok(Ok((barrier, keyring))) if peers.recognize(&barrier) => return Ok((*peer, barrier, keyring)),
-            Ok(Ok(_)) => refusals.push((*peer, "the terms that it gives are not those of this cluster".to_owned())),
+            Ok(Ok(_)) => refusals.push((*peer, "its key terms do not belong to this cluster".to_owned())),
             Ok(Err(why)) => refusals.push((*peer, why)),
-            Err(_) => refusals.push((*peer, "no answer".to_owned())),
+            Err(_) => refusals.push((*peer, "no response".to_owned())),
         }
     }
     Err(TermsRefused(refusals))

@@ -78,7 +78,7 @@ pub enum CheckpointError {
     #[error("the node is stopping")]
     Stopping,
     /// The checkpoint may still complete.
-    #[error("the checkpoint was not written in time")]
+    #[error("timed out writing the checkpoint")]
     Timeout,
 }
 
@@ -151,7 +151,7 @@ impl Checkpoints {
             custody.seals_checkpoint()?;
             let written = write().map_err(io::Error::other)?;
             if let Err(error) = custody.seals_checkpoint() {
-                tracing::warn!(%error, "the barrier term of a checkpoint is written down later");
+                tracing::warn!(%error, "cannot record the checkpoint's barrier key term; will retry later");
             }
             Ok::<T, io::Error>(written)
         });
@@ -171,7 +171,7 @@ impl Checkpoints {
 
 /// Converts snapshot metadata to a checkpoint header.
 pub(crate) fn head_of(meta: &SnapshotMeta) -> io::Result<Head> {
-    let last = meta.last_log_id.ok_or_else(|| io::Error::other("a checkpoint before the first entry"))?;
+    let last = meta.last_log_id.ok_or_else(|| io::Error::other("cannot checkpoint before the first log entry"))?;
     Ok(Head {
         last: to_store(last),
         membership_log_id: meta.last_membership.log_id().map(to_store),
@@ -276,7 +276,7 @@ pub(crate) async fn run(inner: Weak<Inner>) {
         let is_due = inner.retention.is_due(checkpoint.map(|id| id.index), &inner.log.state());
         if applied > checkpoint && (is_due || last_at.elapsed() >= inner.retention.age) {
             if let Err(error) = inner.checkpoint_now().await {
-                tracing::warn!(%error, "no checkpoint");
+                tracing::warn!(%error, "checkpoint failed");
             }
             last_at = Instant::now();
         }

@@ -152,7 +152,7 @@ impl RaftLogStorage<Config> for Log {
         let (done, saved) = oneshot::channel();
         // The receiver is gone if Raft is shutting down.
         self.store.save_vote(vote_to_store(vote), Box::new(move |result| drop(done.send(result))));
-        saved.await.map_err(|_| io::Error::other("the log's writer has stopped"))?
+        saved.await.map_err(|_| io::Error::other("the log writer has stopped"))?
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {

@@ -61,7 +61,7 @@ impl Quorum {
             std::mem::replace(&mut seen.lost, false)
         });
         if found {
-            tracing::info!("a quorum answers this node again");
+            tracing::info!("quorum restored");
         }
     }
 
@@ -75,7 +75,7 @@ impl Quorum {
         if !self.look(|seen| std::mem::replace(&mut seen.lost, true)) {
             tracing::warn!(
                 after = ?adaptive_clock::stretch(self.patience),
-                "no quorum: this node finds no leader that a quorum follows, and refuses requests until it does"
+                "no quorum: this node cannot reach a leader that a quorum follows, and rejects requests until it can"
             );
         }
     }
@@ -144,8 +144,8 @@ impl Inner {
             leadership_transfer: false,
         };
         match self.raft.vote(request).await {
-            Ok(answer) if answer.vote_granted => tracing::warn!("this node led without a quorum and has stepped down"),
-            Ok(_) => tracing::debug!("this node leads on: a quorum has acknowledged it after all"),
+            Ok(answer) if answer.vote_granted => tracing::warn!("leader lost its quorum and stepped down"),
+            Ok(_) => tracing::debug!("not stepping down: a quorum acknowledged this leader after all"),
             Err(error) => tracing::debug!(%error, "raft has stopped"),
         }
     }

@@ -72,7 +72,9 @@ impl Inner {
         if is_same || self.members().is_empty() {
             return Ok(());
         }
-        Err(Status::permission_denied("the sender is of another life of the cluster: it was restored from a backup"))
+        Err(Status::permission_denied(
+            "the sender belongs to another cluster epoch: the cluster was restored from a backup",
+        ))
     }
 
     pub(crate) async fn tell_former_members(&self) {
@@ -89,8 +91,8 @@ impl Inner {
         if rival.is_some() && *known != rival {
             tracing::error!(
                 at = rival,
-                "the cluster was restored from a backup, and nodes of the life before still serve: stop either this \
-                 cluster or those nodes"
+                "the cluster was restored from a backup, but nodes of the original cluster are still serving: stop \
+                 either this cluster or those nodes"
             );
         }
         *known = rival;

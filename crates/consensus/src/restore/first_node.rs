@@ -26,19 +26,19 @@ const IDS_OF_A_LIFE: u64 = 100;
 /// Why the data directory could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum FoundError {
-    #[error("the state is not that of a founding")]
+    #[error("the state was not produced by a restore")]
     NotFounded,
-    #[error("the members in the saved state cannot be read")]
+    #[error("cannot read the membership in the backup")]
     Members,
-    #[error("the log cannot be written")]
+    #[error("cannot write the log")]
     Log(#[from] LogError),
-    #[error("the checkpoint cannot be written")]
+    #[error("cannot write the checkpoint")]
     State(#[from] StateStoreError),
     /// The marker file cannot be written.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     /// The vote cannot be written.
-    #[error("the log cannot be written")]
+    #[error("cannot write the log")]
     Io(#[from] io::Error),
 }
 
@@ -141,7 +141,7 @@ pub fn found_node(
 fn save_vote(log: &SegmentLog, vote: Vote) -> io::Result<()> {
     let (done, saved) = mpsc::channel();
     log.save_vote(vote, Box::new(move |result| drop(done.send(result))));
-    saved.recv().map_err(|_| io::Error::other("the log's writer has stopped"))?
+    saved.recv().map_err(|_| io::Error::other("the log writer has stopped"))?
 }
 
 #[cfg(test)]

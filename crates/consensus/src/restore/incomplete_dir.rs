@@ -17,7 +17,7 @@ const LOST_AND_FOUND: &str = "lost+found";
 /// Why a directory cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub enum MakeError {
-    #[error("{} is not empty, and nothing was changed: give an empty directory, or a new one", .0.display())]
+    #[error("{} is not empty, so nothing was changed: specify an empty or new directory", .0.display())]
     NotEmpty(PathBuf),
     #[error("cannot {what} {}", path.display())]
     Io { what: &'static str, path: PathBuf, source: io::Error },
@@ -56,7 +56,7 @@ impl HalfMade {
         for dir in &dirs {
             DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(failed("make", dir))?;
             let names = if dir == first { names.join("\n") } else { String::new() };
-            mark(dir, &names).map_err(failed("write into", dir))?;
+            mark(dir, &names).map_err(failed("write to", dir))?;
             clear(dir, &dirs)?;
         }
         Ok(Self { dirs })

@@ -38,10 +38,10 @@ pub struct Receipt {
 pub enum ProposeError {
     /// The proposal was definitely not appended: there was no leader before the deadline, or too many proposals were in
     /// flight.
-    #[error("the proposal was not made: no leader, or too many proposals under way")]
+    #[error("the proposal was not submitted: no leader, or too many proposals in flight")]
     Unavailable,
     /// The proposal may have been appended and may still be applied.
-    #[error("the fate of the proposal is not known")]
+    #[error("the outcome of the proposal is unknown")]
     Unknown,
 }
 
@@ -201,11 +201,11 @@ impl Inner {
             // The follower has applied a keyring change that this node has not applied yet. It will retry.
             Err(OpenError::UnknownTerm(_)) => Attempt::NotLeader,
             Err(error) => {
-                tracing::error!(%follower, %error, "a forwarded proposal cannot be opened");
+                tracing::error!(%follower, %error, "cannot decrypt a forwarded proposal");
                 Attempt::Busy
             }
             Ok(Err(error)) => {
-                tracing::error!(%follower, %error, "a forwarded proposal cannot be read");
+                tracing::error!(%follower, %error, "cannot decode a forwarded proposal");
                 Attempt::Busy
             }
         };
@@ -232,7 +232,7 @@ impl From<pb::ProposeResult> for Attempt {
             Some(Answer::Applied(applied)) => match codec::decode_outcome(&applied.outcome) {
                 Ok(outcome) => Self::Applied(Receipt { index: applied.index, outcome }),
                 Err(error) => {
-                    tracing::error!(%error, "the leader's answer cannot be read");
+                    tracing::error!(%error, "cannot decode the leader's response");
                     Self::Unknown
                 }
             },

@@ -53,7 +53,7 @@ impl Page<'_> {
         let serve = format!("{} of {} nodes are healthy.", serving(&self.status).count(), nodes.len());
         match spare {
             _ if !has_quorum(&self.status) => {
-                ("bad", format!("{serve} There is no quorum: no secret can be read or written."))
+                ("bad", format!("{serve} There is no quorum, so secrets cannot be read or written."))
             }
             0 => ("warn", format!("{serve} One more node failure will stop the cluster.")),
             _ => ("good", format!("{serve} The cluster can lose {spare} more.")),

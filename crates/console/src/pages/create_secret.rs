@@ -69,7 +69,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
         must_pass(visit, policy).await?;
     }
     if form.has("rotates") {
-        form.some("rotator").ok_or_else(|| refused("Choose a rotation function, or switch rotation off."))?;
+        form.some("rotator").ok_or_else(|| refused("Choose a rotation function, or turn off rotation."))?;
         ask!(
             visit,
             PreviewScheduleInput { schedule_expression: form.get("schedule").trim(), duration: form.some("window") }
@@ -100,7 +100,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
             PutResourcePolicyInput { secret_id: name.as_str(), resource_policy: policy, block_public_policy: true }
         )
     {
-        return lacking(&error, if form.has("rotates") { "policy and its rotation" } else { "policy" }, "access");
+        return lacking(&error, if form.has("rotates") { "policy and rotation" } else { "policy" }, "access");
     }
     if form.has("rotates")
         && let Err(error) = rotation::configure(visit, &name, format!("{}-rotation", form.get("token"))).await
@@ -129,7 +129,7 @@ async fn key(visit: &Visit<'_>, name: &str) -> Result<Option<String>, ApiError> 
     if visit.form.get("kms") != "new" {
         return Ok(visit.form.some("kms"));
     }
-    let alias = keys::alias(&visit.form.some("alias").ok_or_else(|| refused("Give the new key an alias."))?)?;
+    let alias = keys::alias(&visit.form.some("alias").ok_or_else(|| refused("Enter an alias for the new key."))?)?;
     // If both the secret and the key exist, CreateSecret distinguishes a repeated click on "Store" from a name
     // conflict.
     if ask!(visit, DescribeSecretInput { secret_id: name }).is_err() {
@@ -154,10 +154,11 @@ fn value(form: &Fields) -> Result<Plaintext, ApiError> {
 /// Returns database credentials in AWS's JSON format.
 fn credentials(form: &Fields) -> Result<Part, ApiError> {
     if !["host", "username", "password"].iter().all(|key| form.has(key)) {
-        return Err(refused("Credentials for a database need a user name, a password and a server address."));
+        return Err(refused("Database credentials require a user name, a password and a server address."));
     }
-    let port =
-        form.some("port").map(|port| port.parse::<u16>().map_err(|_| refused("A port is a number up to 65535.")));
+    let port = form
+        .some("port")
+        .map(|port| port.parse::<u16>().map_err(|_| refused("The port must be a number up to 65535.")));
     let port = port.transpose()?.map(|port| ("port", port.to_string().into()));
     let texts =
         ["engine", "host", "dbname", "username"].into_iter().filter_map(|key| Some((key, form.some(key)?.into())));

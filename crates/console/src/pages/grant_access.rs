@@ -53,7 +53,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let (form, name) = (&visit.form, visit.form.get("who").trim());
     let secrets: Vec<&str> = form.get("secrets").split_whitespace().collect();
     if !(1..=SECRETS).contains(&secrets.len()) {
-        return Err(refused(format!("Name 1 to {SECRETS} secrets.")));
+        return Err(refused(format!("Enter 1 to {SECRETS} secret names.")));
     }
     let policy = least_policy(visit, &secrets).await?;
     if visit.action() != "grant" {
@@ -72,12 +72,15 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
     let allowed =
         ask!(visit, PutUserPolicyInput { user_name: name, policy_name: policy_name, policy_document: policy });
-    allowed.map_err(|error| if is_new { after("The user was created without the policy", &error) } else { error })?;
+    allowed.map_err(|error| {
+        if is_new { after("The user was created, but adding the policy failed", &error) } else { error }
+    })?;
     if !form.has("key") {
         return Ok(go(&person_url("user", name), "saved"));
     }
     let made = ask!(visit, CreateAccessKeyInput { user_name: name });
-    let made = made.map_err(|error| after("The user has read access now, but no key was created", &error))?;
+    let made =
+        made.map_err(|error| after("The user now has read access, but creating the access key failed", &error))?;
     new_key(visit, &made, secrets.first().copied(), &person_url("user", name))
 }
 

@@ -74,7 +74,7 @@ pub(super) async fn show(visit: &Visit<'_>) -> Result<Response, ApiError> {
             return visit.show(&MfaPage { visit, serial: visit.form.get("serial"), seed: None });
         }
         "user" | "role" | "group" => {}
-        _ => return Err(ApiError::new(ErrorCode::NotFound, "The console has no such page.")),
+        _ => return Err(ApiError::new(ErrorCode::NotFound, "This page does not exist.")),
     }
     let found = ask_by_kind!(visit, GetUserInput | GetRoleInput | GetGroupInput {})?;
     let attached = as_part(ask_by_kind!(

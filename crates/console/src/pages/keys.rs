@@ -75,7 +75,7 @@ pub(super) fn alias(typed: &str) -> Result<String, ApiError> {
     if is_own {
         Ok(name)
     } else {
-        Err(refused("An alias has letters, digits and / _ -, and does not begin with aws/."))
+        Err(refused("An alias may contain only letters, digits and / _ -, and must not start with aws/."))
     }
 }
 
@@ -88,7 +88,7 @@ pub(super) async fn create(visit: &Visit<'_>, alias: &str, description: Option<S
     }
     let id = ask!(visit, CreateKeyInput { description: description })?["KeyMetadata"]["KeyId"].to_string();
     let named = ask!(visit, CreateAliasInput { alias_name: alias, target_key_id: id.as_str() });
-    named.map_err(|error| after(&format!("The key {id} was created without its alias"), &error))?;
+    named.map_err(|error| after(&format!("Key {id} was created, but creating its alias failed"), &error))?;
     Ok(id)
 }
 

@@ -37,8 +37,8 @@ use crate::{Console, Settings, assets};
 
 /// Maximum form size: a secret value and a policy, where percent-encoding may triple every byte.
 const FORM_BYTES: usize = 512 << 10;
-const SEALED: &str = "The node is sealed, or still starts. `conclave operator seal-status` says why, and `conclave operator \
-                      unseal` opens it.";
+const SEALED: &str = "The node is sealed or still starting. Run `conclave operator seal-status` to see why, and `conclave operator \
+     unseal` to unseal it.";
 
 pub(crate) async fn answer(console: &Console, request: Request) -> Response {
     let (head, body) = request.into_parts();
@@ -56,7 +56,7 @@ pub(crate) async fn answer(console: &Console, request: Request) -> Response {
         true => signed_out(&head),
         false => shown(
             status_of(&error),
-            &Plain { title: "The console cannot answer", text: &error.message, reloads: false },
+            &Plain { title: "The console cannot handle the request", text: &error.message, reloads: false },
         ),
     })
 }
@@ -65,10 +65,7 @@ fn signed_out(head: &Parts) -> Response {
     let is_get = head.method != Method::POST;
     // A cross-site navigation omits the `SameSite=Strict` cookie. Reloading from this page sends it.
     if is_get && cookie(head).is_none() && head.headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
-        return shown(
-            StatusCode::OK,
-            &Plain { title: "One moment", text: "The console looks for your session.", reloads: true },
-        );
+        return shown(StatusCode::OK, &Plain { title: "One moment", text: "Checking your session.", reloads: true });
     }
     let next = head
         .uri
@@ -116,7 +113,7 @@ fn failed(visit: &Visit<'_>, error: &ApiError) -> Response {
     let title = match status_of(error) {
         StatusCode::FORBIDDEN => "Access denied",
         StatusCode::NOT_FOUND => "Not found",
-        _ => "The page cannot be shown",
+        _ => "Cannot display this page",
     };
     visit.notice(status_of(error), title, &error.message, ("Back to secrets", "/"))
 }
@@ -143,7 +140,7 @@ async fn show(visit: &Visit<'_>, page: Page<'_>) -> Result<Response, ApiError> {
         (false, "audit") => Box::pin(audit::show(visit)).await,
         (false, "usage") => Box::pin(usage::show(visit)).await,
         (false, "accounts") => Box::pin(accounts::show(visit)).await,
-        _ => Err(ApiError::new(ErrorCode::NotFound, "The console has no such page.")),
+        _ => Err(ApiError::new(ErrorCode::NotFound, "This page does not exist.")),
     }
 }
 

@@ -108,7 +108,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
             let back = format!("{}&tab=rotation", visit.secret_url(name));
             return Ok(visit.notice(
                 StatusCode::OK,
-                "The connection works",
+                "Connection test succeeded",
                 "The rotator logged in with the current value.",
                 ("Back to the secret", &back),
             ));

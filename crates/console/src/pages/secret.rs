@@ -167,8 +167,12 @@ async fn delete(visit: &Visit<'_>) -> Result<Response, ApiError> {
     if visit.form.get("confirm").trim() != found["Secret"]["Name"].text() {
         return Err(refused("Type the name of the secret to confirm. Nothing was deleted."));
     }
-    let days =
-        visit.form.get("days").trim().parse::<i64>().map_err(|_| refused("The waiting period is 7 to 30 days."))?;
+    let days = visit
+        .form
+        .get("days")
+        .trim()
+        .parse::<i64>()
+        .map_err(|_| refused("The waiting period must be 7 to 30 days."))?;
     ask!(visit, DeleteSecretInput { secret_id: visit.name(), recovery_window_in_days: days })?;
     Ok(visit.back("scheduled"))
 }

@@ -79,7 +79,7 @@ fn changes(now: &Doc, then: &Doc) -> Vec<(String, &'static str)> {
     let losing = now.keys().filter(|arn| !then.contains_key(*arn)).map(|arn| (*arn, "loses access"));
     let others = then.iter().filter_map(|(arn, conditions)| match now.get(arn) {
         None => Some((*arn, "gains access")),
-        Some(before) => (before != conditions).then_some((*arn, "has access on other conditions")),
+        Some(before) => (before != conditions).then_some((*arn, "has access under different conditions")),
     });
     losing.chain(others).map(|(arn, words)| (arn.to_owned(), words)).collect()
 }

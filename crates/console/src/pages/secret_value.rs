@@ -166,7 +166,7 @@ impl<'a> Editor<'a> {
 async fn editable(visit: &Visit<'_>) -> Result<Value, ApiError> {
     match Value::of(visit, None).await {
         Ok(value) if value.is_binary => {
-            Err(refused("The value is binary. Store another one with `conclave secret put --binary`."))
+            Err(refused("Binary values cannot be edited here. Store a new value with `conclave secret put --binary`."))
         }
         Err(error) if error.code == ErrorCode::ResourceNotFound => {
             Ok(Value { version: String::new(), text: Part::default(), is_binary: false })
@@ -188,7 +188,7 @@ fn typed(form: &Fields, keeps_line_ends: bool) -> Result<Part, ApiError> {
     // A form can be several times larger than the value limit. Do not diff text that could not be saved.
     if text.len() > limits::SECRET_VALUE_BYTES {
         let (length, limit) = (text.len(), limits::SECRET_VALUE_BYTES);
-        return Err(refused(format!("The value has {length} bytes, and the limit is {limit}. Shorten it.")));
+        return Err(refused(format!("The value is {length} bytes long, but the limit is {limit}. Shorten it.")));
     }
     Ok(text)
 }
@@ -240,7 +240,7 @@ async fn compare(visit: &Visit<'_>) -> Result<Response, ApiError> {
             history["Versions"].list().iter().find(|version| version["VersionId"].text() == visit.form.get(field));
         version
             .map(|version| version["Number"].whole())
-            .ok_or_else(|| refused("Choose two versions that the secret has."))
+            .ok_or_else(|| refused("Choose two existing versions of the secret."))
     };
     let numbers = [number("from")?, number("to")?];
     let (from, to) = (Value::of(visit, visit.form.some("from")).await?, Value::of(visit, visit.form.some("to")).await?);
@@ -253,8 +253,8 @@ async fn roll_back(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let head = Head::of(visit, "versions").await?;
     if head.secret["RotationEnabled"].is_there() && !visit.form.has("label_only") {
         return Err(refused(
-            "This secret is rotated, so its database has the password of the current version. To move only the label, tick \
-             the box above the versions.",
+            "This secret is rotated, so its database uses the password of the current version. To move only the \
+             label, select the checkbox above the versions.",
         ));
     }
     ask!(

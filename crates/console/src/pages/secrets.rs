@@ -65,7 +65,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     }
     let chosen: Vec<&str> = visit.form.all("chosen").collect();
     if !(1..=CHOSEN).contains(&chosen.len()) {
-        return Err(refused("Choose secrets by the boxes in front of their names."));
+        return Err(refused("Select secrets with the checkboxes next to their names."));
     }
     if visit.action() == "delete" && visit.form.get("confirm") != "delete" {
         return Err(refused("Type “delete” to confirm. Nothing was deleted."));
@@ -80,7 +80,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
             _ => return Err(unknown_action()),
         };
         result.map_err(|error| {
-            ApiError::new(error.code, format!("{done} of {} are done. {name}: {}", chosen.len(), error.message))
+            ApiError::new(error.code, format!("Completed {done} of {}. {name}: {}", chosen.len(), error.message))
         })?;
     }
     Ok(visit.back(if visit.action() == "tag" { "saved" } else { "scheduled" }))

@@ -27,7 +27,7 @@ pub(super) async fn act(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let form = &visit.form;
     match visit.action() {
         "role" => switch_role(visit).await,
-        "password" if form.get("new") != form.get("again") => Err(refused("The two new passwords differ.")),
+        "password" if form.get("new") != form.get("again") => Err(refused("The new passwords do not match.")),
         "password" => {
             ask!(visit, ChangePasswordInput { old_password: form.secret("old"), new_password: form.secret("new") })?;
             // Sessions created with the old password are now invalid, so this redirect leads to the sign-in page.
@@ -60,9 +60,17 @@ pub(super) async fn sign_out(visit: &Visit<'_>) -> Result<Response, ApiError> {
     let response = match visit.service.sign_out(&caller(visit.head, visit.region.clone())).await {
         Ok(()) => Redirect::to("/sign-in").into_response(),
         Err(error) => {
-            let text =
-                format!("This browser has forgotten the session, but the cluster could not end it: {}", error.message);
-            visit.notice(crate::layout::status_of(&error), "Signed out here only", &text, ("Sign in", "/sign-in"))
+            let text = format!(
+                "The session cookie was removed from this browser, but the cluster could not revoke the \
+                     session: {}",
+                error.message
+            );
+            visit.notice(
+                crate::layout::status_of(&error),
+                "Signed out in this browser only",
+                &text,
+                ("Sign in", "/sign-in"),
+            )
         }
     };
     Ok(with_cookie(response, None))

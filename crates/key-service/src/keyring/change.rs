@@ -16,10 +16,10 @@ use crate::random;
 #[derive(Debug, thiserror::Error)]
 pub enum ChangeError {
     /// A keyring without providers could never be unsealed.
-    #[error("a keyring needs a provider")]
+    #[error("a keyring needs at least one provider")]
     NoProviders,
     /// The root key does not belong to this keyring.
-    #[error("the root key does not open barrier term {0}")]
+    #[error("the root key does not decrypt barrier term {0}")]
     Term(u32),
     /// The keyring has reached its limit of terms or wraps.
     #[error("the keyring is full: {0}")]
@@ -27,14 +27,14 @@ pub enum ChangeError {
     /// A provider failed to wrap the root key or to unwrap it again.
     #[error("the root key cannot be wrapped")]
     Provider(#[from] ProviderFailure),
-    #[error("the keyring has a wrap of the {0} already")]
+    #[error("the keyring already contains the {0}")]
     Present(ProviderName),
-    #[error("the keyring has no wrap of the {0}")]
+    #[error("the keyring does not contain the {0}")]
     Absent(ProviderName),
-    #[error("the {0} is the last provider, and without one nothing opens the keyring")]
+    #[error("the {0} is the last provider, and the keyring cannot be unsealed without one")]
     Last(ProviderName),
     /// Root key rotation needs every provider, and these are unavailable.
-    #[error("all providers must wrap the new root key, and some are not at hand: {}", list(.0))]
+    #[error("all providers must wrap the new root key, but these are not available: {}", list(.0))]
     NotAtHand(Vec<ProviderName>),
 }
 
@@ -67,13 +67,13 @@ pub struct ProviderReport {
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
     /// The provider was not supplied, so its wrap was not checked.
-    #[error("it is not at hand")]
+    #[error("it is not available")]
     NotAtHand,
     /// The provider failed to unwrap the root key.
     #[error(transparent)]
     Provider(ProviderError),
     /// The unwrapped key does not decrypt the terms.
-    #[error("it gave a key that does not open barrier term {0}")]
+    #[error("it returned a key that does not decrypt barrier term {0}")]
     Term(u32),
 }
 
@@ -89,7 +89,7 @@ impl Keyring {
         if self.terms.len() >= MAX_TERMS {
             return Err(ChangeError::Full("barrier terms"));
         }
-        let number = self.newest_term().checked_add(1).ok_or(ChangeError::Full("numbers of barrier terms"))?;
+        let number = self.newest_term().checked_add(1).ok_or(ChangeError::Full("barrier term numbers"))?;
         let barrier = self.open_terms(root)?;
         let term = random::key();
         self.terms.push(SealedTerm::new(&random::bytes(), self.cluster, number, Some(now), root, &term));

@@ -31,11 +31,11 @@ const MAX_SEALED_TERM_BYTES: usize = 256;
 /// Why bytes are not a valid keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyringFormatError {
-    #[error("it does not begin like a keyring")]
+    #[error("it does not start with the keyring magic number")]
     Magic,
     #[error("it has unknown format version {0}")]
     Version(u16),
-    #[error("its checksum does not fit")]
+    #[error("its checksum does not match")]
     Checksum,
     /// The checksum matches, but the content violates the format.
     #[error("{0}")]
@@ -53,7 +53,7 @@ impl Keyring {
         let version = if self.wraps.iter().any(|wrap| wrap.added.is_some()) { VERSION } else { WITHOUT_ADDED };
         out.extend_from_slice(&version.to_le_bytes());
         out.extend_from_slice(&self.cluster.0);
-        out.push(u8::try_from(self.wraps.len()).expect("wraps are counted when they are added"));
+        out.push(u8::try_from(self.wraps.len()).expect("the number of wraps is limited when adding one"));
         for wrap in &self.wraps {
             out.push(wrap.name.kind as u8);
             put_prefixed(&mut out, wrap.name.id.as_bytes());
@@ -62,7 +62,7 @@ impl Keyring {
             }
             put_prefixed(&mut out, &wrap.wrapped);
         }
-        let terms = u16::try_from(self.terms.len()).expect("terms are counted when they are added");
+        let terms = u16::try_from(self.terms.len()).expect("the number of terms is limited when adding one");
         out.extend_from_slice(&terms.to_le_bytes());
         for term in &self.terms {
             out.extend_from_slice(&term.number.to_le_bytes());
@@ -93,13 +93,13 @@ impl Keyring {
         reader.take(MAGIC.len() + size_of_val(&VERSION));
         let keyring = Self::decode_body(version, &mut reader)?;
         if !reader.rest().is_empty() {
-            return Err(KeyringFormatError::Rule("it has bytes after its end"));
+            return Err(KeyringFormatError::Rule("it has trailing bytes"));
         }
         Ok(keyring)
     }
 
     fn decode_body(version: u16, reader: &mut Reader<'_>) -> Result<Self, KeyringFormatError> {
-        const SHORT: KeyringFormatError = KeyringFormatError::Rule("it is cut short");
+        const SHORT: KeyringFormatError = KeyringFormatError::Rule("it is truncated");
         let cluster = ClusterId(*reader.array().ok_or(SHORT)?);
 
         let wrap_count = usize::from(reader.u8().ok_or(SHORT)?);
@@ -110,7 +110,7 @@ impl Keyring {
         for _ in 0..wrap_count {
             let wrap = Wrap::decode(version, reader)?;
             if wraps.iter().any(|other| other.name == wrap.name) {
-                return Err(KeyringFormatError::Rule("it has two wraps of one provider"));
+                return Err(KeyringFormatError::Rule("it has two wraps for the same provider"));
             }
             wraps.push(wrap);
         }
@@ -128,7 +128,7 @@ impl Keyring {
                 return Err(KeyringFormatError::Rule("its terms are not in order"));
             }
             if sealed.is_empty() || sealed.len() > MAX_SEALED_TERM_BYTES {
-                return Err(KeyringFormatError::Rule("a sealed term has a wrong length"));
+                return Err(KeyringFormatError::Rule("an encrypted term has an invalid length"));
             }
             let created = time(created);
             terms.push(SealedTerm { number, created, sealed });
@@ -139,18 +139,18 @@ impl Keyring {
 
 impl Wrap {
     fn decode(version: u16, reader: &mut Reader<'_>) -> Result<Self, KeyringFormatError> {
-        const SHORT: KeyringFormatError = KeyringFormatError::Rule("it is cut short");
+        const SHORT: KeyringFormatError = KeyringFormatError::Rule("it is truncated");
         let kind = ProviderKind::from_number(reader.u8().ok_or(SHORT)?)
             .ok_or(KeyringFormatError::Rule("it has a provider of an unknown kind"))?;
         let id = std::str::from_utf8(reader.prefixed().ok_or(SHORT)?)
-            .map_err(|_| KeyringFormatError::Rule("a provider's id is not text"))?;
+            .map_err(|_| KeyringFormatError::Rule("a provider ID is not valid UTF-8"))?;
         let added = if version > WITHOUT_ADDED { reader.u64().ok_or(SHORT)? } else { 0 };
         let wrapped = reader.prefixed().ok_or(SHORT)?;
         if id.is_empty() || id.len() > MAX_ID_BYTES {
-            return Err(KeyringFormatError::Rule("a provider's id has a wrong length"));
+            return Err(KeyringFormatError::Rule("a provider ID has an invalid length"));
         }
         if wrapped.is_empty() || wrapped.len() > MAX_WRAP_BYTES {
-            return Err(KeyringFormatError::Rule("a wrap has a wrong length"));
+            return Err(KeyringFormatError::Rule("a wrap has an invalid length"));
         }
         let name = ProviderName { kind, id: id.to_owned() };
         Ok(Self { name, added: time(added), wrapped: wrapped.to_vec() })

@@ -79,7 +79,7 @@ fn answer(token: &mut Option<Token>, request: &Request<'_>) -> Result<Answer, Fa
         *token = Some(Token { library, place, session: Some(session) });
         return Ok(Answer::Done(Zeroizing::default()));
     }
-    let token = token.as_mut().ok_or_else(|| Failure::said("nothing is open"))?;
+    let token = token.as_mut().ok_or_else(|| Failure::said("no token is open"))?;
     match token.perform(request) {
         // The token was removed and reinserted, or it closed the session.
         Err(failure) if failure.is_of_session() => {
@@ -91,7 +91,7 @@ fn answer(token: &mut Option<Token>, request: &Request<'_>) -> Result<Answer, Fa
 }
 
 fn text(bytes: &[u8]) -> Result<String, Failure> {
-    String::from_utf8(bytes.to_vec()).map_err(|_| Failure::said("a label is not text"))
+    String::from_utf8(bytes.to_vec()).map_err(|_| Failure::said("a label is not valid UTF-8"))
 }
 
 fn load(module: &Path) -> Result<Pkcs11, Failure> {
@@ -129,7 +129,7 @@ impl Token {
                 encrypt(session, *key, b"check", &random::bytes())?;
                 Zeroizing::default()
             }
-            Request::Open { .. } => return Err(Failure::said("a token is open already")),
+            Request::Open { .. } => return Err(Failure::said("a token is already open")),
         };
         Ok(Answer::Done(body))
     }
@@ -151,7 +151,7 @@ fn encrypt(
     };
     match decrypt(session, key, &iv, aad, &ciphertext) {
         Ok(decrypted) if decrypted.as_slice() == plaintext => Ok((iv, ciphertext)),
-        Ok(_) | Err(Failure::Refused) => Err(Failure::said("the token does not decrypt what it encrypted")),
+        Ok(_) | Err(Failure::Refused) => Err(Failure::said("the token cannot decrypt its own ciphertext")),
         Err(failure) => Err(failure),
     }
 }
@@ -165,7 +165,7 @@ fn encrypt_under(
 ) -> Result<(Vec<u8>, Vec<u8>), Failure> {
     let mechanism = Mechanism::AesGcm(GcmParams::new(&mut iv, aad, TAG_BITS.into())?);
     let output = session.encrypt(&mechanism, key, plaintext)?;
-    parts(&iv, output).ok_or_else(|| Failure::said("the token does not say under which IV it has encrypted"))
+    parts(&iv, output).ok_or_else(|| Failure::said("the token did not return the IV that it used"))
 }
 
 /// Extracts the IV and the ciphertext with its tag. A token that generates its own IV either overwrites the given one
@@ -219,7 +219,10 @@ impl Place {
         let key = key.ok_or(Failure::NoKey)?;
         for attribute in session.get_attributes(key, &[AttributeType::Sensitive, AttributeType::Extractable])? {
             if matches!(attribute, Attribute::Sensitive(false) | Attribute::Extractable(true)) {
-                return Err(Failure::Said(format!("key {} can be read out of the token", self.key)));
+                return Err(Failure::Said(format!(
+                    "key {} can be extracted from the token; it must be sensitive and non-extractable",
+                    self.key
+                )));
             }
         }
         Ok((session, key))
@@ -231,7 +234,7 @@ impl Place {
         let session = library.open_rw_session(slot)?;
         self.log_in(&token, &session)?;
         if self.find(&session)?.is_some() {
-            return Err(Failure::Said(format!("token {} has a key {} already", self.token, self.key)));
+            return Err(Failure::Said(format!("token {} already has a key {}", self.token, self.key)));
         }
         let template = [
             Attribute::Token(true),
@@ -254,7 +257,7 @@ impl Place {
             match library.get_token_info(slot) {
                 Ok(token) if token.label().trim_end() == self.token => {
                     if found.replace((slot, token)).is_some() {
-                        return Err(Failure::Said(format!("there are two tokens {}", self.token)));
+                        return Err(Failure::Said(format!("more than one token has the label {}", self.token)));
                     }
                 }
                 Ok(_) => {}
@@ -263,8 +266,8 @@ impl Place {
             }
         }
         found.ok_or_else(|| {
-            let silent = silent.map(|error| format!(", and a slot does not say what is in it: {error}"));
-            Failure::Said(format!("token {} is not there{}", self.token, silent.unwrap_or_default()))
+            let silent = silent.map(|error| format!(", and a slot could not be queried: {error}"));
+            Failure::Said(format!("token {} was not found{}", self.token, silent.unwrap_or_default()))
         })
     }
 
@@ -272,8 +275,8 @@ impl Place {
         // Every node with the same wrong PIN uses up one attempt.
         if token.user_pin_final_try() {
             return Err(Failure::Said(format!(
-                "one more wrong PIN would lock token {}, so none is tried. Log in to it once with the right PIN and a tool \
-                 of its maker: that gives all tries back",
+                "one more wrong PIN would lock token {}, so no login was attempted. To reset the attempt counter, \
+                 log in once with the correct PIN using the vendor's tool",
                 self.token
             )));
         }
@@ -306,7 +309,7 @@ impl Place {
         match session.find_objects(&template)?[..] {
             [] => Ok(None),
             [key] => Ok(Some(key)),
-            _ => Err(Failure::Said(format!("token {} has two keys {}", self.token, self.key))),
+            _ => Err(Failure::Said(format!("token {} has more than one key with the label {}", self.token, self.key))),
         }
     }
 }

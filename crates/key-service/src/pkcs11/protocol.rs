@@ -128,8 +128,9 @@ pub(super) fn read_frame(input: &mut impl Read) -> io::Result<Zeroizing<Vec<u8>>
     input.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length);
     let bytes = usize::try_from(length).ok().filter(|bytes| *bytes <= MAX_FRAME_BYTES);
-    let bytes =
-        bytes.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("a frame of {length} bytes")))?;
+    let bytes = bytes.ok_or_else(|| {
+        io::Error::new(io::ErrorKind::InvalidData, format!("a frame of {length} bytes exceeds the size limit"))
+    })?;
     let mut frame = Zeroizing::new(vec![0; bytes]);
     input.read_exact(&mut frame)?;
     Ok(frame)

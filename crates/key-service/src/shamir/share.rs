@@ -57,22 +57,22 @@ impl fmt::Display for ShareSet {
 /// An error parsing a share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareFormatError {
-    #[error("does not begin with CKS, as shares do")]
+    #[error("does not start with CKS")]
     Prefix,
     /// Holds the number of valid characters before the invalid one.
-    #[error("has a character that no share has, after {0} right ones")]
+    #[error("has an invalid character after {0} valid ones")]
     Character(usize),
-    #[error("has {found} letters and digits after CKS, and a share has {CHARACTERS}")]
+    #[error("has {found} letters and digits after CKS, expected {CHARACTERS}")]
     Length {
         /// Counting stops after a few hundred characters.
         found: usize,
     },
-    #[error("is mistyped: its checksum does not fit")]
+    #[error("is mistyped: its checksum does not match")]
     Checksum,
     #[error("has unknown format version {0}")]
     Version(u8),
     /// The checksum matches, but the threshold, count or index is out of range.
-    #[error("has numbers that no share has")]
+    #[error("has an invalid threshold, count or index")]
     Numbers,
 }
 
@@ -175,13 +175,14 @@ impl Share {
         if body[0] != VERSION {
             return Err(ShareFormatError::Version(body[0]));
         }
-        let set = ShareSet(*body[1..].first_chunk().expect("a body has a set"));
-        let [threshold, count, index] = *body[1 + SET_BYTES..].first_chunk().expect("a body has numbers");
+        let set = ShareSet(*body[1..].first_chunk().expect("the body contains the set ID"));
+        let [threshold, count, index] =
+            *body[1 + SET_BYTES..].first_chunk().expect("the body contains the threshold, count and index");
         let may_be = (MIN_THRESHOLD..=count).contains(&threshold) && (1..=count).contains(&index);
         if !may_be || count > MAX_SHARES {
             return Err(ShareFormatError::Numbers);
         }
-        let secret = LockedKey::copy_from(body[4 + SET_BYTES..].first_chunk().expect("a body has a share"));
+        let secret = LockedKey::copy_from(body[4 + SET_BYTES..].first_chunk().expect("the body contains the secret"));
         Ok(Self { set, threshold, count, index, secret })
     }
 }
@@ -193,7 +194,7 @@ impl fmt::Debug for Share {
 }
 
 fn checksum(body: &[u8]) -> [u8; CHECKSUM_BYTES] {
-    *Sha256::digest(body).first_chunk().expect("a hash has 32 bytes")
+    *Sha256::digest(body).first_chunk().expect("a SHA-256 digest is 32 bytes")
 }
 
 fn digit(byte: u8) -> Option<u8> {

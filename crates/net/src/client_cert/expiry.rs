@@ -37,7 +37,7 @@ const LOOK_EVERY: Duration = Duration::from_mins(10);
 /// The expiry of a connection without a client certificate.
 const NEVER: u64 = u64::MAX;
 
-const ENDED: &str = "The client certificate of this connection has expired. Connect again with a renewed one.";
+const ENDED: &str = "The client certificate of this connection has expired. Reconnect with a renewed certificate.";
 
 /// Returns the validity period of a certificate, or `None` if it cannot be parsed.
 pub(crate) fn validity(certificate: &CertificateDer<'_>) -> Option<RangeInclusive<SystemTime>> {

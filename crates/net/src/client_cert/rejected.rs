@@ -26,7 +26,7 @@ const TELL_AGAIN: Duration = Duration::from_mins(10);
 /// Why a client certificate is unusable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CertificateFault {
-    #[error("it ended on {}", date(*.0))]
+    #[error("it expired on {}", date(*.0))]
     Ended(SystemTime),
     /// The certificate is not valid yet, or this machine's clock is behind.
     #[error("it is not valid before {}", date(*.0))]
@@ -73,7 +73,8 @@ pub(crate) struct Refused {
 
 impl Refused {
     pub(crate) fn new(name: &str, fault: CertificateFault) -> Self {
-        let text = format!("The client certificate {name} cannot be used: {fault}. Connect again with another one.");
+        let text =
+            format!("The client certificate {name} cannot be used: {fault}. Reconnect with a different certificate.");
         Self { text, told: Notify::new() }
     }
 }

@@ -35,31 +35,31 @@ const DOCUMENTS: &str = "application/json, application/jwk-set+json";
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// The URL is not of the form `https://host[:port]/path`.
-    #[error("the address is none of HTTPS")]
+    #[error("the address is not a valid HTTPS URL")]
     Address,
     /// The credential contains characters that are invalid in a bearer token.
-    #[error("the credential is no bearer token")]
+    #[error("the credential is not a valid bearer token")]
     Credential,
     /// The CA certificates cannot be loaded.
     #[error(transparent)]
     Authorities(#[from] TlsError),
-    #[error("the system has no certificate authorities")]
+    #[error("the system trust store has no CA certificates")]
     NoAuthorities,
     /// The egress rules deny every address of the host.
-    #[error("the address may not be reached from here")]
+    #[error("outbound connections to this address are not allowed")]
     Forbidden,
-    #[error("there was no answer in time")]
+    #[error("the request timed out")]
     Timeout,
     /// The TCP connection or the TLS handshake failed.
     #[error("the connection failed")]
     Connection(#[source] std::io::Error),
     /// The response is not valid HTTP.
-    #[error("the answer cannot be read")]
+    #[error("the response could not be read")]
     Http(#[source] hyper::Error),
     /// The status does not indicate success. [`fetch`] accepts only 200 and 201.
-    #[error("the answer has the status {0}")]
+    #[error("the response has status {0}")]
     Status(StatusCode),
-    #[error("the answer is too long or broke off")]
+    #[error("the response is too large or was truncated")]
     Body,
 }
 

@@ -103,7 +103,8 @@ impl Proxy {
 
     /// Turns a connection to the proxy into a tunnel to `target`.
     pub(crate) async fn tunnel(&self, stream: Box<dyn Stream>, target: &Origin) -> Result<Box<dyn Stream>, FetchError> {
-        let broken = |error: hyper::Error| self.error(io::ErrorKind::Other, format_args!("opened no tunnel: {error}"));
+        let broken =
+            |error: hyper::Error| self.error(io::ErrorKind::Other, format_args!("failed to open a tunnel: {error}"));
         let mut request = Request::connect(target.to_string()).header(HOST, target.to_string());
         if let Some(authorization) = &self.authorization {
             request = request.header(PROXY_AUTHORIZATION, authorization);

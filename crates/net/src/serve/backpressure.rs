@@ -33,7 +33,7 @@ pub struct Leisure(pub Duration);
 
 /// The budget for unsent responses is exhausted. The client does not learn the outcome of its request.
 #[derive(Debug, thiserror::Error)]
-#[error("too many answers wait for clients that do not read")]
+#[error("too many responses are waiting for clients that are not reading")]
 pub(crate) struct NoRoom;
 
 /// The unsent responses of one connection, oldest first.

@@ -374,7 +374,7 @@ async fn accept(socket: TcpListener, listener: Arc<Listener>) {
                     listener.stats.refused.fetch_add(1, Ordering::Relaxed);
                 }
             },
-            Err(error) if concerns_one_connection(&error) => tracing::debug!(%error, "connection lost in accept"),
+            Err(error) if concerns_one_connection(&error) => tracing::debug!(%error, "connection lost during accept"),
             Err(error) => {
                 tracing::warn!(%error, "accept failed");
                 sleep(ACCEPT_RETRY_PAUSE).await;
@@ -389,7 +389,10 @@ async fn accept(socket: TcpListener, listener: Arc<Listener>) {
         }
     };
     if timeout(listener.limits.drain_timeout, drained).await.is_err() {
-        tracing::warn!(connections = connections.len(), "connections cut off at shutdown");
+        tracing::warn!(
+            connections = connections.len(),
+            "aborting connections that did not drain before the shutdown timeout"
+        );
         connections.shutdown().await;
     }
 }
@@ -402,7 +405,7 @@ fn concerns_one_connection(error: &io::Error) -> bool {
 fn log_panic(ended: Result<(), JoinError>) {
     // The panic's payload may quote a request.
     if ended.is_err_and(|error| error.is_panic()) {
-        tracing::error!("a handler panicked, its connection is closed");
+        tracing::error!("a handler panicked; closing its connection");
     }
 }
 
@@ -561,7 +564,7 @@ impl Listener {
             match ended {
                 Ok(ended) => Ok(ended),
                 Err(End::CutOff) => {
-                    tracing::debug!(%peer_addr, "connection cut off: its client does not take its answers");
+                    tracing::debug!(%peer_addr, "connection aborted: the client is not reading its responses");
                     return;
                 }
                 Err(End::Leave) => {
@@ -574,8 +577,8 @@ impl Listener {
         };
         match &ended {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::debug!(%peer_addr, %error, "connection ended"),
-            Err(_) => tracing::debug!(%peer_addr, "connection cut off"),
+            Ok(Err(error)) => tracing::debug!(%peer_addr, %error, "connection closed with an error"),
+            Err(_) => tracing::debug!(%peer_addr, "connection aborted: drain timed out"),
         }
         if let (Ok(_), Port::Client, Ok(stream)) = (ended, self.port, back.await) {
             tokio::select! {
@@ -590,9 +593,9 @@ impl Listener {
 enum HandshakeError {
     #[error("no certificate on the peer port")]
     Anonymous,
-    #[error("it speaks HTTP without TLS")]
+    #[error("plaintext HTTP on a TLS port")]
     PlainHttp,
-    #[error("it took too long")]
+    #[error("timed out")]
     Timeout(#[from] tokio::time::error::Elapsed),
     #[error(transparent)]
     Io(#[from] io::Error),

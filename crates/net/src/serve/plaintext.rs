@@ -29,7 +29,7 @@ pub async fn serve_plaintext(listener: TcpListener, app: Handler, limits: Listen
                     tasks::spawn(connection(stream, peer_addr, app.clone(), limits).map(move |()| drop(slot)));
                 }
             }
-            Err(error) if concerns_one_connection(&error) => tracing::debug!(%error, "connection lost in accept"),
+            Err(error) if concerns_one_connection(&error) => tracing::debug!(%error, "connection lost during accept"),
             Err(error) => {
                 tracing::warn!(%error, "accept failed");
                 sleep(ACCEPT_RETRY_PAUSE).await;
@@ -57,7 +57,7 @@ async fn connection(stream: TcpStream, peer_addr: SocketAddr, app: Handler, limi
     tokio::select! {
         ended = http.serve_connection(TokioIo::new(stream), service) => {
             if let Err(error) = ended {
-                tracing::debug!(%peer_addr, %error, "connection ended");
+                tracing::debug!(%peer_addr, %error, "connection closed with an error");
             }
         }
         () = silent => {}

@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 
 /// How much of the request is read before responding.
 const READ_BYTES: usize = 4 << 10;
-const TEXT: &str = "This port speaks TLS: use https://\n";
+const TEXT: &str = "This port requires TLS: use https://\n";
 
 /// Responds with 400 if the client's first byte starts an HTTP request rather than a TLS handshake. Returns whether it
 /// did.

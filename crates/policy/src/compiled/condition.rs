@@ -46,7 +46,7 @@ impl CompiledCondition {
         let Condition { operator, key, values } = condition;
         let compiled = match compile(operator.family, values, version) {
             Some(values) => values?,
-            None => return Err(format!("a value of {key:?} is not one that the operator can compare")),
+            None => return Err(format!("{key:?} has a value that is invalid for the condition operator")),
         };
         let has_variables = compiled.templates().any(|template| !template.variables().is_empty());
         let cost = Cost::of(values.iter().map(String::as_str), compiled.looks_per_byte());

@@ -39,7 +39,7 @@ impl ResourceSet {
         let compile = |text: &str| -> Result<ArnTemplate, String> {
             let template = ArnTemplate::new(Template::parse(text, version, Wildcards::Match)?);
             match template.has_variables_before_the_last_part() {
-                true => Err("a variable stands before the last part of a resource".to_owned()),
+                true => Err("a policy variable is allowed only in the last part of a resource ARN".to_owned()),
                 false => Ok(template),
             }
         };

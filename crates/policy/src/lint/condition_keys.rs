@@ -73,7 +73,7 @@ pub(super) fn why_absent(key: &str, statement: &Statement, kind: Kind) -> Option
         };
     }
     if strip_prefix_ignoring_case(key, "https://").is_some() {
-        return Some("a claim's key starts with the issuer without https://");
+        return Some("a claim's condition key starts with the issuer without https://");
     }
     if let Some(claim) = providers(statement).find_map(|(_, issuer)| claim_of(key, issuer)).filter(|_| is_trust) {
         let is_misspelled =

@@ -56,10 +56,10 @@ impl Outline {
         }
         self.place.pass(c);
         if self.depth > Policy::DEPTH {
-            return Err(self.too(format!("the policy is more than {} objects and lists deep", Policy::DEPTH)));
+            return Err(self.too(format!("the policy is nested more than {} objects and lists deep", Policy::DEPTH)));
         }
         if self.texts > Policy::TEXTS {
-            return Err(self.too(format!("the policy has more than {} texts", Policy::TEXTS)));
+            return Err(self.too(format!("the policy has more than {} strings", Policy::TEXTS)));
         }
         Ok(())
     }

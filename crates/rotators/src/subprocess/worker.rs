@@ -40,7 +40,7 @@ fn harden() -> io::Result<()> {
     // A driver's panic message may quote the server or contain a password.
     std::panic::set_hook(Box::new(|panic| {
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
-        let _nobody_listens = writeln!(io::stderr(), "a rotator has panicked at {place}");
+        let _nobody_listens = writeln!(io::stderr(), "a rotator panicked at {place}");
         std::process::exit(PANICKED)
     }));
     Ok(())

@@ -38,17 +38,30 @@ impl Console {
     }
 
     pub(super) fn check(&self) -> anyhow::Result<()> {
-        ensure!(self.certificate.is_some() == self.key.is_some(), "[console]: certificate and key, or neither");
-        ensure!(self.session_hours.is_none_or(|hours| (1..=36).contains(&hours)), "[console] session_hours: 1 to 36");
-        ensure!(self.idle_minutes.is_none_or(|idle| (10..=2160).contains(&idle)), "[console] idle_minutes: 10 to 2160");
+        ensure!(
+            self.certificate.is_some() == self.key.is_some(),
+            "[console]: set both certificate and key, or neither"
+        );
+        ensure!(
+            self.session_hours.is_none_or(|hours| (1..=36).contains(&hours)),
+            "[console] session_hours: must be 1 to 36"
+        );
+        ensure!(
+            self.idle_minutes.is_none_or(|idle| (10..=2160).contains(&idle)),
+            "[console] idle_minutes: must be 10 to 2160"
+        );
         let is_host = |host: &String| {
             host.parse::<std::net::IpAddr>().is_ok()
                 || !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._*".contains(&byte))
         };
-        ensure!(self.hosts.iter().all(is_host), "[console] hosts: names or addresses, without a scheme or a port");
+        ensure!(
+            self.hosts.iter().all(is_host),
+            "[console] hosts: entries must be host names or IP addresses, without a scheme or port"
+        );
         ensure!(
             !self.plain_http || self.listen.ip().is_loopback() && self.certificate.is_none() && !self.hsts,
-            "[console] plain_http: only with a loopback address in listen, and without certificate and hsts"
+            "[console] plain_http: requires a loopback listen address, and cannot be combined with certificate or \
+             hsts"
         );
         Ok(())
     }

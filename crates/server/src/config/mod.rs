@@ -194,7 +194,7 @@ impl Keys {
     fn check(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.keyfile.is_none() || self.keyfile_credential.is_none(),
-            "[keys]: keyfile or keyfile_credential, not both"
+            "[keys]: set keyfile or keyfile_credential, not both"
         );
         Ok(self.pkcs11.as_ref().map_or(Ok(()), Token::check)?)
     }
@@ -228,7 +228,11 @@ fn barrier_term_records() -> u64 {
 
 fn term_days<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
     let days = u32::deserialize(deserializer)?;
-    if TERM_DAYS.contains(&days) { Ok(days) } else { Err(de::Error::custom("a barrier term lasts 1 to 3650 days")) }
+    if TERM_DAYS.contains(&days) {
+        Ok(days)
+    } else {
+        Err(de::Error::custom("the maximum age of a barrier key term must be 1 to 3650 days"))
+    }
 }
 
 fn term_records<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
@@ -237,7 +241,7 @@ fn term_records<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Er
     if TERM_RECORDS.contains(&records) {
         Ok(records)
     } else {
-        Err(de::Error::custom("a barrier term lasts for 2^28 to 2^48 records"))
+        Err(de::Error::custom("the limit of a barrier key term must be 2^28 to 2^48 records"))
     }
 }
 
@@ -264,14 +268,15 @@ impl Tls {
     pub(crate) fn doubt(&self) -> Option<String> {
         let seconds = self.certificate_lifetime_s;
         let is_short = self.certificate_lifetime() < SHORT_LIFETIME;
-        is_short
-            .then(|| format!("[tls] certificate_lifetime_s = {seconds} is less than a day, which is for tests only"))
+        is_short.then(|| {
+            format!("[tls] certificate_lifetime_s = {seconds} is less than a day, which is suitable only for tests")
+        })
     }
 
     fn check(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             CERTIFICATE_LIFETIME_S.contains(&self.certificate_lifetime_s),
-            "[tls] certificate_lifetime_s: 10 seconds to 825 days"
+            "[tls] certificate_lifetime_s: must be 10 seconds to 825 days"
         );
         Ok(())
     }
@@ -352,10 +357,10 @@ impl Storage {
         let bytes = self.log_segment_bytes;
         anyhow::ensure!(
             SEGMENT_BYTES.contains(&bytes) && bytes.is_multiple_of(SEGMENT_UNIT_BYTES),
-            "[storage] log_segment_bytes: 1 MiB to 1 GiB, in whole KiB"
+            "[storage] log_segment_bytes: must be 1 MiB to 1 GiB, in whole KiB"
         );
-        anyhow::ensure!(self.checkpoint_log_bytes > 0, "[storage] checkpoint_log_bytes: at least 1");
-        anyhow::ensure!(self.checkpoint_age_s > 0, "[storage] checkpoint_age_s: at least 1");
+        anyhow::ensure!(self.checkpoint_log_bytes > 0, "[storage] checkpoint_log_bytes: must be at least 1");
+        anyhow::ensure!(self.checkpoint_age_s > 0, "[storage] checkpoint_age_s: must be at least 1");
         Ok(())
     }
 }
@@ -420,7 +425,7 @@ impl SyslogServer {
         );
         anyhow::ensure!(
             SYSLOG_MESSAGE_BYTES.contains(&self.max_message_bytes),
-            "[audit.syslog] max_message_bytes: 2048 to 16777216"
+            "[audit.syslog] max_message_bytes: must be 2048 to 16777216"
         );
         self.place().map(drop)
     }
@@ -480,8 +485,8 @@ impl Audit {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        anyhow::ensure!(AUDIT_DAYS.contains(&self.days), "[audit] days: 1 to 3650");
-        anyhow::ensure!(self.max_bytes >= AUDIT_LOG_BYTES, "[audit] max_bytes: at least {AUDIT_LOG_BYTES}");
+        anyhow::ensure!(AUDIT_DAYS.contains(&self.days), "[audit] days: must be 1 to 3650");
+        anyhow::ensure!(self.max_bytes >= AUDIT_LOG_BYTES, "[audit] max_bytes: must be at least {AUDIT_LOG_BYTES}");
         let is_https = |https: &HttpsCollector| https.url.starts_with("https://");
         anyhow::ensure!(self.https.as_ref().is_none_or(is_https), "[audit.https] url must start with https://");
         self.syslog.as_ref().map_or(Ok(()), SyslogServer::check)
@@ -583,13 +588,16 @@ impl Rotation {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        anyhow::ensure!(self.retry_after_s.len() <= ROTATION_RETRIES, "[rotation] retry_after_s: at most 10 tries");
+        anyhow::ensure!(
+            self.retry_after_s.len() <= ROTATION_RETRIES,
+            "[rotation] retry_after_s: at most 10 retries are allowed"
+        );
         anyhow::ensure!(
             self.retry_after_s.iter().all(|seconds| (1..=MOST_RETRY_S).contains(seconds)),
-            "[rotation] retry_after_s: 1 second to a day"
+            "[rotation] retry_after_s: each delay must be 1 second to 1 day"
         );
-        anyhow::ensure!(ROTATIONS_AT_ONCE.contains(&self.at_once), "[rotation] at_once: 1 to 1024");
-        anyhow::ensure!(ROTATIONS_PER_SECOND.contains(&self.per_second), "[rotation] per_second: 1 to 100");
+        anyhow::ensure!(ROTATIONS_AT_ONCE.contains(&self.at_once), "[rotation] at_once: must be 1 to 1024");
+        anyhow::ensure!(ROTATIONS_PER_SECOND.contains(&self.per_second), "[rotation] per_second: must be 1 to 100");
         self.destinations().map(drop)
     }
 }
@@ -667,7 +675,10 @@ impl Config {
             }
             replace(&mut table, &name, value)?;
         }
-        anyhow::ensure!(!table.is_empty(), "the file has no settings; `conclave operator issue-node` writes one");
+        anyhow::ensure!(
+            !table.is_empty(),
+            "the file has no settings; generate one with `conclave operator issue-node`"
+        );
         // The parser puts the key's name on a second line.
         let one_line = |error: toml::de::Error| anyhow::anyhow!(error.to_string().trim_end().replace('\n', " "));
         let mut config: Self = table.try_into().map_err(one_line)?;
@@ -679,11 +690,11 @@ impl Config {
         let timing = config.raft.timing();
         anyhow::ensure!(
             timing.heartbeat < timing.election_min && timing.election_min < timing.election_max,
-            "[raft]: heartbeat_ms < election_min_ms < election_max_ms must hold"
+            "[raft]: the settings must satisfy heartbeat_ms < election_min_ms < election_max_ms"
         );
         anyhow::ensure!(
             timing.election_max <= MAX_ELECTION,
-            "[raft]: a leader would be missed for {} s; at most {} s are allowed",
+            "[raft]: the election timeout would be up to {} s, but at most {} s is allowed",
             timing.election_max.as_secs(),
             MAX_ELECTION.as_secs()
         );
@@ -695,7 +706,7 @@ impl Config {
         config.notify.check()?;
         config.usage.prices()?;
         config.console.iter().try_for_each(console::Console::check)?;
-        anyhow::ensure!(config.node.worker_threads > 0, "[node] worker_threads: at least 1");
+        anyhow::ensure!(config.node.worker_threads > 0, "[node] worker_threads: must be at least 1");
         Ok(config)
     }
 }
@@ -706,19 +717,19 @@ fn one_per_core() -> usize {
 
 fn node_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
     match u64::deserialize(deserializer)? {
-        0 => Err(de::Error::custom("node ids begin at 1")),
+        0 => Err(de::Error::custom("node IDs start at 1")),
         id => Ok(NodeId(id)),
     }
 }
 
 fn cluster_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ClusterId, D::Error> {
-    String::deserialize(deserializer)?.parse().map_err(|_| de::Error::custom("a cluster id is a UUID"))
+    String::deserialize(deserializer)?.parse().map_err(|_| de::Error::custom("the cluster ID must be a UUID"))
 }
 
 fn regions<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Region>, D::Error> {
     let names = Vec::<String>::deserialize(deserializer)?;
     if names.is_empty() {
-        return Err(de::Error::custom("at least one region"));
+        return Err(de::Error::custom("at least one region is required"));
     }
     names.iter().map(|name| Region::parse(name).map_err(de::Error::custom)).collect()
 }
@@ -727,9 +738,9 @@ fn dial<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<NodeId, S
     let by_text = BTreeMap::<String, String>::deserialize(deserializer)?;
     let mut by_id = BTreeMap::new();
     for (text, address) in by_text {
-        let id = text.parse().map_err(|_| de::Error::custom(format!("[peer.dial] {text}: not a node id")))?;
+        let id = text.parse().map_err(|_| de::Error::custom(format!("[peer.dial] {text}: not a node ID")))?;
         if by_id.insert(NodeId(id), address).is_some() {
-            return Err(de::Error::custom(format!("[peer.dial] {text}: the node is there twice")));
+            return Err(de::Error::custom(format!("[peer.dial] {text}: duplicate node ID")));
         }
     }
     Ok(by_id)

@@ -56,7 +56,10 @@ impl Notify {
     pub(crate) fn settings(&self) -> anyhow::Result<NotifySettings> {
         let signing_key = self.signing_key_file.as_deref().map(private).transpose()?;
         let is_long = |key: &Plaintext| key.expose_secret().len() >= SIGNING_KEY_BYTES;
-        ensure!(signing_key.iter().all(is_long), "signing_key_file: a key has at least {SIGNING_KEY_BYTES} bytes");
+        ensure!(
+            signing_key.iter().all(is_long),
+            "signing_key_file: the key must be at least {SIGNING_KEY_BYTES} bytes long"
+        );
         Ok(NotifySettings {
             webhooks: self.webhooks()?,
             allow_loopback: self.allow_loopback,
@@ -76,14 +79,14 @@ impl Notify {
         self.webhooks()?;
         let Some(smtp) = &self.smtp else { return Ok(()) };
         smtp.place()?;
-        ensure!(!smtp.allow_domains.is_empty(), "[notify.smtp] allow_domains: at least one domain");
+        ensure!(!smtp.allow_domains.is_empty(), "[notify.smtp] allow_domains: at least one domain is required");
         ensure!(
             smtp.username.is_some() == smtp.password_file.is_some(),
-            "[notify.smtp]: username and password_file, or neither"
+            "[notify.smtp]: set both username and password_file, or neither"
         );
         ensure!(
             smtp.username.is_none() || smtp.tls != MailTls::None,
-            "[notify.smtp]: a password is not sent with tls = \"none\""
+            "[notify.smtp]: a password cannot be used with tls = \"none\""
         );
         Ok(())
     }
@@ -153,10 +156,10 @@ impl Usage {
     pub(crate) fn prices(&self) -> anyhow::Result<Prices> {
         let price = |key: &str, price: f64| {
             let parsed = Decimal::parse(&price.to_string()).filter(|_| (0.0..=1e6).contains(&price));
-            parsed.with_context(|| format!("[usage] {key}: 0 to 1000000"))
+            parsed.with_context(|| format!("[usage] {key}: must be 0 to 1000000"))
         };
         let is_code = self.currency.len() == 3 && self.currency.bytes().all(|byte| byte.is_ascii_uppercase());
-        ensure!(is_code, "[usage] currency: three capital letters, such as USD");
+        ensure!(is_code, "[usage] currency: must be three capital letters, such as USD");
         Ok(Prices {
             currency: self.currency.clone(),
             secret_month: price("price_per_secret_month", self.price_per_secret_month)?,

@@ -95,7 +95,7 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Health for Checked<F> {
         request: tonic::Request<HealthCheckRequest>,
     ) -> Result<tonic::Response<HealthCheckResponse>, Status> {
         if !is_known(&request.get_ref().service) {
-            return Err(Status::not_found("there is no service of that name"));
+            return Err(Status::not_found("unknown service"));
         }
         Ok(tonic::Response::new(HealthCheckResponse { status: status((self.is_ready)()).into() }))
     }
@@ -107,7 +107,7 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Health for Checked<F> {
         let source = request.extensions().get::<ConnectionInfo>().map(|connection| connection.peer_addr.ip().into());
         let place = self.watches.try_acquire(source, 1);
         // On `UNIMPLEMENTED`, the protocol tells clients to continue without health checking.
-        let place = place.map_err(|_| Status::unimplemented("too many clients watch the health of this node"))?;
+        let place = place.map_err(|_| Status::unimplemented("too many clients are watching this node's health"))?;
         let is_known = is_known(&request.get_ref().service);
         let watched = Watched { seen: self.seen.clone(), has_told: false, is_known, _place: place };
         let stream: Self::WatchStream = Box::pin(stream::unfold(watched, Watched::next));
@@ -130,7 +130,7 @@ async fn answer<F: Fn() -> bool + Send + Sync + 'static>(
     match tokio::time::timeout(REQUEST_TIME, server.oneshot(request)).await {
         Ok(Ok(answer)) => answer.into_response(),
         Ok(Err(never)) => match never {},
-        Err(_) => Status::deadline_exceeded("the request did not come in time").into_http::<Body>(),
+        Err(_) => Status::deadline_exceeded("timed out waiting for the request").into_http::<Body>(),
     }
 }
 

@@ -99,6 +99,6 @@ impl Readiness {
             return Some("behind the leader");
         }
         let flushed = timeout(REQUEST_DEADLINE, self.trail.flush().durable()).await;
-        flushed.is_err().then_some("cannot record requests: the disk of the audit trail does not respond")
+        flushed.is_err().then_some("cannot record requests: the audit trail's disk is not responding")
     }
 }

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Config;
 use crate::tls::Tls;
 
-pub(crate) const NAME: &str = "the port of the console";
+pub(crate) const NAME: &str = "the console port";
 const CONNECTIONS: usize = 256;
 /// The share of connections that one source address may use. A browser needs at most six.
 const SOURCE_SHARE_PERCENT: u8 = 50;
@@ -61,7 +61,7 @@ impl ConsolePort {
 
     /// Connects the console to the service, which enables its pages.
     pub(crate) fn open(self, service: &Service) {
-        tracing::info!(url = self.place.url, "the console listens");
+        tracing::info!(url = self.place.url, "console is listening");
         service.show_console(self.place);
         self.console.open(service.clone());
     }

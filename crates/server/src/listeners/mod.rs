@@ -23,7 +23,7 @@ pub(crate) const LISTEN_BACKLOG: u32 = 1_024;
 /// Port names for error messages.
 pub(crate) const CLIENT_PORT: &str = "the client port";
 pub(crate) const PEER_PORT: &str = "the peer port";
-pub(crate) const METRICS_PORT: &str = "the port for metrics";
+pub(crate) const METRICS_PORT: &str = "the metrics port";
 
 pub(crate) enum Port {
     /// Bound but not listening, so clients cannot connect yet.
@@ -43,7 +43,7 @@ impl Port {
     /// Returns a duplicate of the listening socket, leaving this one open.
     pub(crate) fn listener(&self) -> anyhow::Result<TcpListener> {
         match self {
-            Self::Bound(_) => anyhow::bail!("the port does not listen yet"),
+            Self::Bound(_) => anyhow::bail!("the port is not listening yet"),
             Self::Listening(listener) => Ok(TcpListener::from_std(listener.try_clone()?)?),
         }
     }

@@ -59,11 +59,14 @@ fn check_word(word: &str) -> Result<(), String> {
         return Ok(());
     }
     if let Some((_, level)) = LOOKALIKES.iter().find(|(lookalike, _)| *lookalike == small) {
-        return Err(format!("there is no level {word}: {level}"));
+        return Err(format!("unknown level {word}: use {level}"));
     }
     // Any other word is taken as a module name.
     if LEVELS.iter().any(|level| slips(&small, level) == 1) || small.parse::<u64>().is_ok() {
-        return Err(format!("there is no level {word}: {}; of one module, `{word}=debug`", LEVELS.join(", ")));
+        return Err(format!(
+            "unknown level {word}: use one of {}; for a module of that name, write `{word}=debug`",
+            LEVELS.join(", ")
+        ));
     }
     Ok(())
 }

@@ -36,8 +36,12 @@ impl Sources {
     pub(super) fn sheet(&self) -> Sheet {
         let (sheet, now, replica) = (basics(false), SystemClock.now(), self.service.replica());
         let state = &replica.local_state().state;
-        sheet.gauge("secrets", "Secrets, those scheduled for deletion too.", state.secret_count() as f64);
-        sheet.gauge("level", "The level of the cluster's data.", state.level().0.into());
+        sheet.gauge(
+            "secrets",
+            "Number of secrets, including those scheduled for deletion.",
+            state.secret_count() as f64,
+        );
+        sheet.gauge("level", "The cluster version (level) of the data.", state.level().0.into());
         self.counts.figures().into_iter().for_each(|figures| sheet.register(Ok(figures)));
         self.certificates.show_in(&sheet);
         raft(&sheet, replica);
@@ -62,41 +66,50 @@ impl Sources {
 /// Returns the metrics that are also available on a sealed node.
 pub(super) fn basics(is_sealed: bool) -> Sheet {
     let (sheet, MemoryStatus { locked_bytes, unlocked_bytes, .. }) = (Sheet::new(), memory::status());
-    sheet.gauges("build_info", "Always 1; the label names the release.", "version", [(version::VERSION, 1.0)]);
-    sheet.flag("sealed", "Whether the node waits to be unsealed.", is_sealed);
-    sheet.gauge("key_memory_locked_bytes", "Pages that hold keys and cannot be swapped out.", locked_bytes as f64);
-    let help = "Pages that hold keys and that the system refused to lock.";
+    sheet.gauges("build_info", "Always 1; the label holds the release version.", "version", [(version::VERSION, 1.0)]);
+    sheet.flag("sealed", "Whether the node is sealed.", is_sealed);
+    sheet.gauge(
+        "key_memory_locked_bytes",
+        "Bytes of key memory that are locked against swapping.",
+        locked_bytes as f64,
+    );
+    let help = "Bytes of key memory that could not be locked.";
     sheet.gauge("key_memory_unlocked_bytes", help, unlocked_bytes as f64);
     sheet
 }
 
 fn raft(sheet: &Sheet, replica: &Replica) {
     let status = replica.status();
-    sheet.flag("raft_leader", "Whether this node leads.", status.role == Role::Leader);
-    sheet.flag("raft_quorum", "Whether this node finds a leader that a quorum follows.", status.quorum);
+    sheet.flag("raft_leader", "Whether this node is the leader.", status.role == Role::Leader);
+    sheet.flag("raft_quorum", "Whether this node sees a leader that has a quorum.", status.quorum);
     for (name, help, value) in [
-        ("raft_term", "The term of Raft, which rises with each election.", status.term),
-        ("raft_last_index", "The last entry in the log of this node.", status.last_log),
-        ("raft_committed_index", "The last entry that this node knows to be committed.", status.committed),
-        ("raft_applied_index", "The last entry in the state of this node.", status.applied),
-        ("raft_checkpoint_index", "The last entry in the checkpoint of this node.", status.checkpoint),
+        ("raft_term", "The current Raft term, which increases with each election.", status.term),
+        ("raft_last_index", "Index of the last entry in this node's log.", status.last_log),
+        ("raft_committed_index", "Index of the last entry that this node knows to be committed.", status.committed),
+        ("raft_applied_index", "Index of the last entry applied to this node's state.", status.applied),
+        ("raft_checkpoint_index", "Index of the last entry in this node's checkpoint.", status.checkpoint),
     ] {
         sheet.gauge(name, help, value as f64);
     }
-    sheet.gauge("raft_members", "Members of the cluster, learners too.", replica.members().len() as f64);
-    let help = "Members whose state was another one than this node's at the last comparison.";
+    sheet.gauge("raft_members", "Number of cluster members, including learners.", replica.members().len() as f64);
+    let help = "Number of members whose state differed from this node's at the last comparison.";
     sheet.gauge("raft_differing_members", help, replica.differing_members().len() as f64);
 }
 
 fn peers(sheet: &Sheet, replica: &Replica) {
     let links = replica.links();
     let up = links.iter().map(|(id, link)| (id, u8::from(link.is_some()).into()));
-    sheet.gauges("peer_up", "Whether another voter answers this node.", "peer", up);
+    sheet.gauges("peer_up", "Whether another voter is responding to this node.", "peer", up);
     let answering = || links.iter().filter_map(|(id, link)| Some((id, (*link)?)));
     let round_trips = answering().map(|(id, link)| (id, link.round_trip.as_secs_f64()));
-    sheet.gauges("peer_round_trip_seconds", "Time of the last question to another voter.", "peer", round_trips);
+    sheet.gauges("peer_round_trip_seconds", "Round-trip time of the last probe to another voter.", "peer", round_trips);
     let offsets = answering().map(|(id, link)| (id, link.clock_ahead_ms as f64 / 1e3));
-    sheet.gauges("peer_clock_offset_seconds", "Lead of another voter's clock over this node's.", "peer", offsets);
+    sheet.gauges(
+        "peer_clock_offset_seconds",
+        "How far another voter's clock is ahead of this node's.",
+        "peer",
+        offsets,
+    );
 }
 
 fn disk(sheet: &Sheet, data_dir: &Path) {
@@ -107,10 +120,10 @@ fn disk(sheet: &Sheet, data_dir: &Path) {
 }
 
 fn clients(sheet: &Sheet, stats: &ListenerStats) {
-    sheet.gauge("client_connections", "Open connections of clients.", stats.connections() as f64);
-    let help = "Connections of clients that were refused because there were too many.";
+    sheet.gauge("client_connections", "Number of open client connections.", stats.connections() as f64);
+    let help = "Client connections rejected because of the connection limit.";
     sheet.counter("client_connections_refused_total", help, stats.refused());
-    let help = "Connections of clients whose certificate had ended or names nobody.";
+    let help = "Client connections rejected because the certificate had expired or contained no identity.";
     sheet.counter("client_certificates_refused_total", help, stats.refused_certificates());
 }
 
@@ -118,43 +131,52 @@ fn clients(sheet: &Sheet, stats: &ListenerStats) {
 fn backups(sheet: &Sheet, status: &BackupStatus, now: Timestamp) {
     if let Some(last) = &status.last {
         sheet.gauge("backup_age_seconds", "Age of the last scheduled backup.", now.since(last.at).as_secs() as f64);
-        sheet.gauge("backup_bytes", "Bytes of the last scheduled backup.", last.bytes as f64);
+        sheet.gauge("backup_bytes", "Size of the last scheduled backup.", last.bytes as f64);
     }
-    sheet.gauge("backup_kept", "Scheduled backups that are kept.", status.kept as f64);
-    sheet.flag("backup_failed", "Whether the last attempt at a scheduled backup has failed.", status.failure.is_some());
-    sheet.flag("backup_overdue", "Whether two scheduled backups that were due are missing.", status.overdue);
+    sheet.gauge("backup_kept", "Number of retained scheduled backups.", status.kept as f64);
+    sheet.flag("backup_failed", "Whether the last scheduled backup attempt failed.", status.failure.is_some());
+    sheet.flag("backup_overdue", "Whether two scheduled backups have been missed.", status.overdue);
 }
 
 fn terms(sheet: &Sheet, barrier: &Barrier, created: Option<Timestamp>, now: Timestamp, is_overdue: bool) {
-    sheet.gauge("barrier_term", "The barrier term that new records are sealed under.", barrier.active_term().into());
-    sheet.gauge("barrier_terms", "Barrier terms that records can be opened with.", barrier.terms().len() as f64);
+    sheet.gauge("barrier_term", "The barrier key term that encrypts new records.", barrier.active_term().into());
+    sheet.gauge("barrier_terms", "Number of barrier key terms available for decryption.", barrier.terms().len() as f64);
     if let Some(created) = created {
-        sheet.gauge("barrier_term_age_seconds", "Age of the newest barrier term.", now.since(created).as_secs() as f64);
+        sheet.gauge(
+            "barrier_term_age_seconds",
+            "Age of the newest barrier key term.",
+            now.since(created).as_secs() as f64,
+        );
     }
-    let help = "Records that this node has sealed under the term, counted ahead over restarts.";
+    let help = "Records that this node has encrypted under the active barrier key term; overestimated after restarts.";
     sheet.gauge("barrier_term_records", help, barrier.sealed_by_active_term() as f64);
-    let help = "Whether this node leads and could not begin a new barrier term that is due.";
+    let help = "Whether this node is the leader and has failed to perform a due barrier key rotation.";
     sheet.flag("barrier_term_overdue", help, is_overdue);
 }
 
 /// Adds metrics for the rotations that this node has run as leader since it started.
 fn rotations(sheet: &Sheet, counts: RotationCounts) {
     let RotationCounts { succeeded, failed, abandoned, under_way } = counts;
-    sheet.gauge("rotations_under_way", "Rotations of secrets that this node is at.", under_way as f64);
+    sheet.gauge("rotations_under_way", "Number of secret rotations in progress on this node.", under_way as f64);
     let ended = [("succeeded", succeeded), ("failed", failed), ("abandoned", abandoned)];
-    sheet.counters("rotation_total", "Rotations of secrets that have ended while this node led.", "result", &ended);
+    sheet.counters(
+        "rotation_total",
+        "Secret rotations that finished while this node was the leader.",
+        "result",
+        &ended,
+    );
 }
 
 /// Adds the audit trail metrics, including each sink's lag.
 fn audit_trail(sheet: &Sheet, figures: TrailFigures, is_ready: bool, lags: impl Iterator<Item = (&'static str, f64)>) {
     let TrailFigures { written, waiting, disk_bytes, evicted } = figures;
-    sheet.flag("audit_ready", "Whether the audit trail takes records.", is_ready);
-    sheet.counter("audit_records_total", "Audit records that this node has written since its start.", written);
-    sheet.gauge("audit_waiting", "Audit records that wait for the disk.", waiting as f64);
-    sheet.gauge("audit_disk_bytes", "Bytes of the files of the audit trail.", disk_bytes as f64);
-    let help = "Audit records that were evicted for lack of space and would otherwise still be kept.";
+    sheet.flag("audit_ready", "Whether the audit trail is accepting records.", is_ready);
+    sheet.counter("audit_records_total", "Audit records written since this node started.", written);
+    sheet.gauge("audit_waiting", "Audit records waiting to be written to disk.", waiting as f64);
+    sheet.gauge("audit_disk_bytes", "Size of the audit trail on disk.", disk_bytes as f64);
+    let help = "Audit records evicted for lack of space before the end of their retention period.";
     sheet.gauge("audit_evicted_records", help, evicted as f64);
-    sheet.gauges("audit_sink_lag_records", "Audit records that a sink has not taken yet.", "sink", lags);
+    sheet.gauges("audit_sink_lag_records", "Audit records not yet delivered to a sink.", "sink", lags);
 }
 
 /// Adds metrics for the records that sinks skipped or shortened.

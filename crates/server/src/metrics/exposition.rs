@@ -54,7 +54,7 @@ impl Sheet {
     /// Adds an existing collector. An invalid name drops only that metric.
     pub(super) fn register(&self, figures: prometheus::Result<Box<dyn Collector>>) {
         if let Err(error) = figures.and_then(|figures| self.0.register(figures)) {
-            tracing::error!(%error, "a metric is left out");
+            tracing::error!(%error, "cannot register a metric; omitting it");
         }
     }
 

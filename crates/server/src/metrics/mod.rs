@@ -33,7 +33,7 @@ pub(crate) use self::exposition::Sheet;
 const FRESH: Duration = Duration::from_secs(1);
 /// The connection limit of the dedicated metrics port.
 const CONNECTIONS: usize = 64;
-const ELSEWHERE: &str = "The metrics of this node have a port of their own.\n";
+const ELSEWHERE: &str = "This node serves metrics on a dedicated port.\n";
 
 /// Whether metrics are on a dedicated port instead of the client port. Global, because it applies in both the sealed
 /// and the unsealed state.
@@ -71,7 +71,7 @@ impl OwnPort {
         if let Some(address) = address {
             let listener =
                 crate::listeners::bind(address).and_then(|socket| Ok(socket.listen(crate::listeners::LISTEN_BACKLOG)?));
-            let listener = listener.context("the port for metrics")?;
+            let listener = listener.context("the metrics port")?;
             HAVE_OWN_PORT.store(true, Ordering::Relaxed);
             let limits = ListenerLimits { connections: CONNECTIONS, ..ListenerLimits::client() };
             let _until_the_end = net::serve(listener, tls.clone(), port.app(), limits, CancellationToken::new());

@@ -120,7 +120,9 @@ impl Custody {
         let mut at_hand = AtHand::with(&self.keys, keyring, given)?;
         let refused = |error: ChangeError| match &error {
             ChangeError::NotAtHand(missing) => and_options(with_causes(&error), missing, " and "),
-            _ if error.lacks_key() => format!("{}. `--create-key` has the token make it", with_causes(&error)),
+            _ if error.lacks_key() => {
+                format!("{}. Pass `--create-key` to generate it on the token", with_causes(&error))
+            }
             _ => with_causes(&error),
         };
         let unsealed = keyring.unseal(&at_hand.refs()).map_err(|error| {
@@ -189,7 +191,7 @@ impl Custody {
 /// Appends to an error message the options that supply the missing providers.
 fn and_options<'a>(why: String, missing: impl IntoIterator<Item = &'a ProviderName>, joint: &str) -> String {
     let options = providers::options_for(missing);
-    if options.is_empty() { why } else { format!("{why}. Give {}", options.join(joint)) }
+    if options.is_empty() { why } else { format!("{why}. Pass {}", options.join(joint)) }
 }
 
 struct Changed {
@@ -206,7 +208,7 @@ impl KeyCustody for Custody {
         let (providers, barrier_term) = match Keyring::load(&self.keys.keyring) {
             Ok(keyring) => (all_facts(&keyring), keyring.newest_term()),
             Err(error) => {
-                tracing::error!(error = &error as &dyn std::error::Error, "the keyring cannot be read");
+                tracing::error!(error = &error as &dyn std::error::Error, "cannot read the keyring");
                 (Vec::new(), self.barrier.active_term())
             }
         };
@@ -237,11 +239,13 @@ impl KeyCustody for Custody {
                 Err(error) if known.contains(&report.name) && !matches!(change, KeyringChange::RotateRoot) => {
                     failed.push(format!("{}: {}", report.name, with_causes(&error)));
                 }
-                Err(error) => return Err(format!("{}: the new wrap does not open: {error}", report.name)),
+                Err(error) => {
+                    return Err(format!("{}: cannot unwrap the newly wrapped root key: {error}", report.name));
+                }
             }
         }
         if !opens {
-            let why = "no provider that would be left was shown to open the root key";
+            let why = "none of the remaining providers was verified to unwrap the root key";
             return Err(match failed.is_empty() {
                 true => and_options(why.to_owned(), read.providers(), " or "),
                 false => format!("{why}: {}", failed.join("; ")),
@@ -249,7 +253,10 @@ impl KeyCustody for Custody {
         }
         let bytes = sealed.len() + terms.len();
         if bytes > limits::KEYRING_BYTES {
-            return Err(format!("the keyring would have {bytes} bytes, and may have {}", limits::KEYRING_BYTES));
+            return Err(format!(
+                "the keyring would be {bytes} bytes, which exceeds the limit of {}",
+                limits::KEYRING_BYTES
+            ));
         }
         let providers = all_facts(&read);
         Ok(PreparedKeyring { sealed, terms, barrier_term: read.newest_term(), providers, shares })
@@ -300,8 +307,8 @@ fn must_have_room(keyring: &Keyring, chain: &[u8]) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "the keyring has no room for another barrier term: it holds {}, from {} to {}. Terms are retired once every member \
-         has said that nothing on its disk is sealed under them; a member that does not answer keeps them",
+        "the keyring has no room for another barrier key term: it holds {}, from {} to {}. A term is retired once \
+         every member confirms that nothing on its disk is encrypted under it; an unresponsive member blocks this",
         keyring.terms().count() - 1,
         keyring.oldest_term(),
         keyring.newest_term() - 1,
@@ -337,7 +344,7 @@ impl consensus::Custody for Custody {
 
     fn seal(&self) -> io::Result<()> {
         mark(&self.data_dir)?;
-        tracing::warn!("an operator seals the node");
+        tracing::warn!("sealing the node at an operator's request");
         self.sealing.cancel();
         Ok(())
     }
@@ -375,7 +382,7 @@ pub(crate) fn keep_given(
     if held == given {
         Ok(())
     } else {
-        Err(format!("the keyring ends with term {held}, and the peer seals under {given}"))
+        Err(format!("the keyring's newest barrier key term is {held}, but the peer encrypts under term {given}"))
     }
 }
 
@@ -387,7 +394,7 @@ pub(crate) fn keep_given(
 pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) -> io::Result<Keyring> {
     let new = Keyring::decode(&keyring.sealed).map_err(io::Error::other)?;
     if new.cluster() != cluster {
-        return Err(io::Error::other("the keyring is of another cluster"));
+        return Err(io::Error::other("the keyring belongs to another cluster"));
     }
     let old = Keyring::load(path).ok();
     if old.as_ref() == Some(&new) {
@@ -404,7 +411,7 @@ pub(crate) fn keep(cluster: ClusterId, path: &Path, keyring: &state::Keyring) ->
     Revision::note(path, old.as_ref(), &new, keyring.revision)?;
     new.store(path).map_err(io::Error::other)?;
     Revision::settle(path, &new, keyring.revision);
-    tracing::info!(revision = keyring.revision, barrier_term = new.newest_term(), "the keyring has been replaced");
+    tracing::info!(revision = keyring.revision, barrier_term = new.newest_term(), "keyring replaced");
     Ok(new)
 }
 
@@ -416,7 +423,7 @@ pub(crate) fn peers_should_replace(keys: &Keys) -> Option<String> {
     }
     match Keyring::load(&keys.keyring) {
         Ok(keyring) if is_put_back(&keys.keyring, &keyring) => {
-            Some(format!("keyring {} is not the one that the node had last", keys.keyring.display()))
+            Some(format!("keyring {} is not the one that this node last wrote", keys.keyring.display()))
         }
         Ok(_) => None,
         Err(error) => Some(with_causes(&error)),
@@ -473,7 +480,7 @@ impl Revision {
             return;
         }
         if let Err(error) = Self::note(path, None, keyring, revision) {
-            tracing::warn!(%error, "the number of the keyring is not noted");
+            tracing::warn!(%error, "cannot record the keyring revision");
         }
     }
 }

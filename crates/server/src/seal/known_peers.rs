@@ -112,7 +112,7 @@ pub(crate) fn note(replica: &Replica, data_dir: &Path, written: KnownPeers) -> K
     {
         Ok(()) => known,
         Err(error) => {
-            tracing::warn!(error = format!("{error:#}"), "the peers could not be written down");
+            tracing::warn!(error = format!("{error:#}"), "cannot write the peers file");
             written
         }
     }

@@ -15,12 +15,12 @@ use zeroize::Zeroizing;
 
 use crate::config::{Config, Keys};
 
-const WAITS_FOR_PASSPHRASE: &str = "waits for a passphrase: `conclave operator unseal --with-passphrase`";
-const WAITS_FOR_SHARES: &str = "waits for shares: `conclave operator unseal --with-shares`";
-const WAITS_FOR_EITHER: &str = "waits for a passphrase or for shares: `conclave operator unseal --with-passphrase` or \
-                                `--with-shares`";
+const WAITS_FOR_PASSPHRASE: &str = "waiting for a passphrase: run `conclave operator unseal --with-passphrase`";
+const WAITS_FOR_SHARES: &str = "waiting for shares: run `conclave operator unseal --with-shares`";
+const WAITS_FOR_EITHER: &str =
+    "waiting for a passphrase or shares: run `conclave operator unseal --with-passphrase` or `--with-shares`";
 /// The message for a configured provider that is not in the keyring, such as the wrong keyfile.
-const REFUSED: &str = "in this node's configuration was refused: the keyring has no such provider";
+const REFUSED: &str = "in this node's configuration was rejected: the keyring has no such provider";
 
 /// The providers that are available, and why the others are not.
 #[derive(Default)]
@@ -172,7 +172,7 @@ pub fn barrier(config: &Path) -> anyhow::Result<(Barrier, u32)> {
     let keyring = Keyring::load(&keys.keyring)?;
     let at_hand = AtHand::unattended(&keys);
     let unsealed = keyring.unseal(&at_hand.refs());
-    let failed = || format!("{} does not open: {}", keys.keyring.display(), at_hand.failures.join("; "));
+    let failed = || format!("cannot unseal {}: {}", keys.keyring.display(), at_hand.failures.join("; "));
     Ok((unsealed.with_context(failed)?.barrier, audit.options(&storage).days))
 }
 
@@ -183,7 +183,7 @@ pub(crate) fn keyfile(keys: &Keys) -> Option<anyhow::Result<Keyfile>> {
     }
     let name = keys.keyfile_credential.as_ref()?;
     let directory = keys.credentials_dir.as_deref();
-    let directory = directory.with_context(|| format!("systemd has given this process no credential {name}"));
+    let directory = directory.with_context(|| format!("systemd did not pass the credential {name} to this process"));
     Some(directory.and_then(|directory| Ok(Keyfile::open_credential(directory, name)?)))
 }
 

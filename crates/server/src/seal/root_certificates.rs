@@ -56,9 +56,9 @@ impl Noted {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
         };
-        anyhow::ensure!(length <= MAX_BYTES, "{} is too long", path.display());
+        anyhow::ensure!(length <= MAX_BYTES, "{} is too large", path.display());
         let text = files::read_text(path)?;
-        serde_json::from_str(&text).map(Some).with_context(|| format!("{} is damaged", path.display()))
+        serde_json::from_str(&text).map(Some).with_context(|| format!("{} is corrupt", path.display()))
     }
 
     fn names(&self, uri: &str) -> bool {
@@ -122,7 +122,7 @@ pub(crate) fn note(keyring: &Path, cluster: ClusterId, published: &Published) ->
     }
     let bytes = serde_json::to_vec(&Noted::new(cluster, index, revision, &uris))?;
     files::replace(&path, Access::Private, &bytes)?;
-    tracing::info!(certificates = uris.len(), index, "the certificates of root are written down");
+    tracing::info!(certificates = uris.len(), index, "saved the list of root certificates");
     Ok(())
 }
 
@@ -132,7 +132,7 @@ pub(crate) async fn keep(mut changes: AccessChanges, keyring: PathBuf, cluster: 
         let (published, keyring) = (changes.current(), keyring.clone());
         let noted = tokio::task::spawn_blocking(move || note(&keyring, cluster, &published)).await;
         if let Ok(Err(error)) = noted {
-            tracing::warn!(error = format!("{error:#}"), "the certificates of root cannot be written down");
+            tracing::warn!(error = format!("{error:#}"), "cannot save the list of root certificates");
         }
         tokio::time::sleep(PAUSE).await;
         tokio::select! {

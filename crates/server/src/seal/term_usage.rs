@@ -98,7 +98,10 @@ impl TermCount {
         }
         match count.reserve(&mut count.lock(), needed) {
             Err(error) if files::is_out_of_space(&error) => {
-                tracing::warn!(error = format!("{error:#}"), "the count of the barrier term is written down later");
+                tracing::warn!(
+                    error = format!("{error:#}"),
+                    "cannot persist the encryption count of the barrier key term; will retry"
+                );
             }
             reserved => reserved?,
         }
@@ -116,7 +119,10 @@ impl TermCount {
             let (count, replica) = (self.clone(), replica.clone());
             let Ok(written) = tokio::task::spawn_blocking(move || count.look(&replica)).await else { return };
             if let Err(error) = written {
-                tracing::warn!(error = format!("{error:#}"), "the count of the barrier term cannot be written down");
+                tracing::warn!(
+                    error = format!("{error:#}"),
+                    "cannot persist the encryption count of the barrier key term"
+                );
             }
         }
     }

@@ -19,7 +19,7 @@ fn path(data_dir: &Path) -> PathBuf {
 pub(crate) fn give_up(data_dir: &Path) {
     match fs::remove_file(path(data_dir)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::warn!(%error, "the room for a start on a full disk cannot be used");
+            tracing::warn!(%error, "cannot delete the disk ballast file");
         }
         _ => {}
     }
@@ -35,7 +35,7 @@ pub(crate) fn keep(data_dir: &Path) {
         file.sync_all()
     };
     if let Err(error) = write() {
-        tracing::warn!(%error, "there is no room to be kept for a start on a full disk");
+        tracing::warn!(%error, "cannot reserve disk space for starting on a full disk");
         give_up(data_dir);
     }
 }

@@ -42,7 +42,10 @@ pub(crate) async fn run(
         && let Err(error) = give_authorities(replica, barrier, &authorities).await
     {
         let error = format!("{error:#}");
-        tracing::error!(error, "nodes do not renew certificates until `conclave cluster authority import` is given");
+        tracing::error!(
+            error,
+            "nodes cannot renew their certificates until you run `conclave cluster authority import`"
+        );
     }
     Ok(())
 }
@@ -62,7 +65,7 @@ async fn start(replica: &Replica, barrier: &Barrier, file: &Path, member: Member
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     files::remove(file)?;
-    tracing::info!("the cluster has been started");
+    tracing::info!("cluster bootstrapped");
     Ok(())
 }
 
@@ -80,7 +83,7 @@ async fn give_authorities(replica: &Replica, barrier: &Barrier, file: &Path) -> 
         tokio::time::sleep(RETRY_PAUSE).await;
     }
     files::remove(file)?;
-    tracing::info!("the cluster has the authorities by which its nodes renew their certificates");
+    tracing::info!("installed the CAs for automatic certificate renewal");
     Ok(())
 }
 
@@ -110,10 +113,10 @@ async fn propose(replica: &Replica, proposal: &Proposal) -> anyhow::Result<bool>
             // The proposal was applied before this node restarted, and its result is no longer cached.
             Err(_) if replica.local_state().state.cluster().is_some() => Ok(true),
             Err(Refusal::Api(error)) => Err(error.into()),
-            Err(refusal) => Err(anyhow::anyhow!("the bootstrap was refused: {refusal:?}")),
+            Err(refusal) => Err(anyhow::anyhow!("the bootstrap proposal was rejected: {refusal:?}")),
         },
         Err(ProposeError::Unavailable | ProposeError::Unknown) => {
-            tracing::warn!("no leader yet; the bootstrap is tried again");
+            tracing::warn!("no leader yet; retrying the bootstrap");
             Ok(false)
         }
     }

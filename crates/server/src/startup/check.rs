@@ -36,7 +36,7 @@ pub(crate) async fn run(prepared: Prepared, levels: Levels) -> anyhow::Result<Ch
     let level = consensus::level_of_data(&config.node.data_dir)?;
     match sealed::first_attempt(&config).await? {
         Ok(barrier) => bootstrap::check(&barrier, config.cluster.bootstrap_file.as_deref())?,
-        Err(why) => ensure!(sealed::needs_an_operator(&config)?, "the node stays sealed: {why}"),
+        Err(why) => ensure!(sealed::needs_an_operator(&config)?, "the node would stay sealed: {why}"),
     }
     warnings.extend(keeper.certificates().doubts(SystemTime::now()));
     let ports = [(CLIENT_PORT, config.client.listen), (PEER_PORT, config.peer.listen)];
@@ -59,7 +59,7 @@ fn in_use(name: &'static str, address: SocketAddr) -> anyhow::Result<Option<Stri
     match bind(address) {
         Ok(_) => Ok(None),
         Err(error) if is_in_use(&error) => {
-            Ok(Some(format!("{name} {address} is in use, which is right only while this node runs")))
+            Ok(Some(format!("{name} {address} is in use, which is expected only while this node is running")))
         }
         Err(error) => Err(error.context(name)),
     }

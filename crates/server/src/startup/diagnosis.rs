@@ -7,13 +7,13 @@ use storage::StateStoreError;
 use storage::log::LogError;
 use types::report::with_causes;
 
-const WAY_OUT: &str = "Nothing that the cluster acknowledged is lost while a majority of nodes is whole. Do not repair \
-                       or delete anything in it: give the machine a node with a new id, which `conclave server \
-                       --rejoin` starts beside the old data; see \"Replace a node\" in deploy/README.md";
+const WAY_OUT: &str = "No acknowledged write is lost as long as a majority of nodes is intact. Do not repair or delete anything in \
+     it: issue a node with a new ID for this machine and start it with `conclave server --rejoin`, which moves the \
+     old data aside; see \"Replace a node\" in the manual";
 
 /// OS errors that do not indicate corruption. The storage engine has no error kinds, so they are matched by message.
 const REFUSALS: [(&str, &str); 3] = [
-    ("Permission denied", "the user of this process may not use all files in it; `chown -R USER: DIRECTORY` helps"),
+    ("Permission denied", "this process's user cannot access all files in it; run `chown -R USER: DIRECTORY`"),
     ("No space left on device", "its disk is full. Free some space and start the node again"),
     ("Read-only file system", "its disk is read-only"),
 ];
@@ -22,8 +22,8 @@ const REFUSALS: [(&str, &str); 3] = [
 pub(crate) fn older_keyring(keyring: &Path, needed: u32) -> String {
     let keyring = keyring.display();
     format!(
-        "this keyring is older than the data: {keyring} lacks barrier term {needed}. The data is whole. \
-         Copy `keyring` from another node: `scp NODE:{keyring} {keyring}`, then start this one again"
+        "this keyring is older than the data: {keyring} lacks barrier key term {needed}. The data is intact. Copy \
+         `keyring` from another node with `scp NODE:{keyring} {keyring}`, then start this node again"
     )
 }
 
@@ -40,10 +40,10 @@ pub(crate) fn not_started(error: StartError, data_dir: &Path, keyring: &Path) ->
 
 fn reason(error: &StartError, text: &str, data_dir: &Path) -> String {
     if let Some((_, why)) = REFUSALS.iter().find(|(refusal, _)| text.contains(refusal)) {
-        return format!(" with {}: {why}. What was refused", data_dir.display());
+        return format!(" with {}: {why}. Cause", data_dir.display());
     }
     match damaged(error, data_dir) {
-        Some(store) => format!(": {} is damaged. {WAY_OUT}. What was found", store.display()),
+        Some(store) => format!(": {} is damaged. {WAY_OUT}. Cause", store.display()),
         None => String::new(),
     }
 }

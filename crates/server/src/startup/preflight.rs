@@ -55,7 +55,7 @@ pub(crate) fn look(config: &Config, args: &Options) -> anyhow::Result<Vec<String
     let data_dir = &config.node.data_dir;
     let metadata = match fs::metadata(data_dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => bail!(
-            "[node] data_dir {} is not there: `conclave operator issue-node` makes what belongs into it",
+            "[node] data_dir {} does not exist: `conclave operator issue-node` generates its contents",
             data_dir.display()
         ),
         metadata => metadata.with_context(|| format!("[node] data_dir {} cannot be used", data_dir.display()))?,
@@ -71,15 +71,16 @@ pub(crate) fn look(config: &Config, args: &Options) -> anyhow::Result<Vec<String
             (false, false) => "",
         };
         bail!(
-            "{shown} belongs to user {owner}, and this is root. Give the command as its user: `runuser -u {owner} -- conclave \
-             server --config {file}{more}`. To have the node run as root from now on: `chown -R root: {shown}`"
+            "{shown} belongs to user {owner}, but this process runs as root. Run it as that user: `runuser -u \
+             {owner} -- conclave server --config {file}{more}`. To run the node as root permanently: `chown -R root: \
+             {shown}`"
         );
     }
     must_be_usable(data_dir, own)?;
     // An unreadable keyfile is not fatal: the node reports why it is sealed, and another provider may unseal it.
     let named = paths(config).into_iter().filter(|(name, _)| *name != KEYFILE).filter_map(|(_, path)| path);
     if let Some(refusal) = ownership::refusal(named.map(PathBuf::as_path), Access::READ_OK) {
-        bail!("the node cannot read files that its configuration names: {refusal}");
+        bail!("cannot read files listed in the configuration: {refusal}");
     }
     Ok(relative_paths(config).into_iter().chain(config.tls.doubt()).collect())
 }
@@ -140,11 +141,12 @@ fn may_use(data_dir: &Path, path: &Path, access: Access, own: u32) -> anyhow::Re
     };
     let (shown, dir, error) = (path.display(), data_dir.display(), io::Error::from(error));
     if metadata.uid() == own {
-        bail!("cannot use {shown}: {error}. It has mode {:04o}: `chmod -R u+rwX {dir}`", metadata.mode() & 0o7777);
+        bail!("cannot use {shown}: {error}. It has mode {:04o}: run `chmod -R u+rwX {dir}`", metadata.mode() & 0o7777);
     }
     let (owner, own) = (user(metadata.uid()), user(own));
     bail!(
-        "cannot use {shown}: {error}. It belongs to user {owner}, and this is {own}: `chown -R {own}: {dir}`, as root"
+        "cannot use {shown}: {error}. It belongs to user {owner}, but this process runs as {own}: run `chown -R \
+         {own}: {dir}`, as root"
     );
 }
 
@@ -181,7 +183,7 @@ fn relative_paths(config: &Config) -> Vec<String> {
         .filter_map(|(name, path)| Some((name, path.filter(|path| path.is_relative())?)));
     let told = relative.map(|(name, path)| {
         format!(
-            "{name} = \"{}\" is relative: it counts from the directory that the server is started in",
+            "{name} = \"{}\" is relative and will be resolved against the server's working directory",
             path.display()
         )
     });

@@ -44,10 +44,10 @@ pub(crate) enum Care {
 impl Care {
     const fn advice(self) -> &'static str {
         match self {
-            Self::Own => "the node renews it by itself, and has not yet: its log says why",
+            Self::Own => "automatic renewal has not succeeded yet; see the node's log for the reason",
             Self::Replace => {
-                "put a new one into its file. For one of `conclave operator issue-node`, give that with `--reissue` \
-                 and copy `tls/` alone to the node"
+                "replace the file. If `conclave operator issue-node` issued the certificate, run it again with \
+                 `--reissue` and copy only `tls/` to the node"
             }
             Self::Follow(advice) => advice,
         }
@@ -108,8 +108,8 @@ impl Certificates {
         let told = |(Certificate { path, valid, care, .. }, days): (&Certificate, Option<u64>)| {
             let (path, end, advice) = (path.display(), date(*valid.end()), care.advice());
             match days {
-                Some(days) => format!("certificate {path} ends in {days} days, on {end}: {advice}"),
-                None => format!("certificate {path} has ended on {end}: {advice}"),
+                Some(days) => format!("certificate {path} expires in {days} days, on {end}: {advice}"),
+                None => format!("certificate {path} expired on {end}: {advice}"),
             }
         };
         ending(&self.all(), now).map(told).collect()
@@ -119,14 +119,14 @@ impl Certificates {
     pub(crate) async fn watch(self: Arc<Self>) {
         for Certificate { path, valid, .. } in beginning(&self.all(), SystemTime::now()) {
             let (certificate, begin) = (path.display(), date(*valid.start()));
-            tracing::error!(%certificate, begin, "a certificate is not valid yet, or this machine's clock is slow");
+            tracing::error!(%certificate, begin, "a certificate is not yet valid, or this machine's clock is behind");
         }
         loop {
             for (Certificate { path, valid, care, .. }, days) in ending(&self.all(), SystemTime::now()) {
                 let (certificate, end, advice) = (path.display(), date(*valid.end()), care.advice());
                 match days {
-                    Some(days) => tracing::warn!(%certificate, end, days, "a certificate ends soon: {advice}"),
-                    None => tracing::error!(%certificate, end, "a certificate has ended: {advice}"),
+                    Some(days) => tracing::warn!(%certificate, end, days, "a certificate expires soon: {advice}"),
+                    None => tracing::error!(%certificate, end, "a certificate has expired: {advice}"),
                 }
             }
             tokio::time::sleep(DAY).await;
@@ -135,10 +135,10 @@ impl Certificates {
 
     /// Adds the certificate expiry and reload metrics to `sheet`.
     pub(crate) fn show_in(&self, sheet: &Sheet) {
-        let (all, help) = (self.all(), "Time at which a certificate of this node ends.");
+        let (all, help) = (self.all(), "Expiry time of a certificate on this node.");
         let ends = all.iter().map(|Certificate { name, valid, .. }| (name, seconds(*valid.end()) as f64));
         sheet.gauges("certificate_end_timestamp_seconds", help, "certificate", ends);
-        let help = "Whether a file of a certificate has changed and cannot be used.";
+        let help = "Whether a changed certificate file failed to load.";
         sheet.flag("tls_reload_failed", help, self.reload_failed.load(Ordering::Relaxed));
     }
 }

@@ -101,13 +101,13 @@ impl TlsFiles {
         let dialer = dialer.context("[peer]")?;
         anyhow::ensure!(
             dialer.node() == config.node.id,
-            "[peer] certificate names node {}, and [node] id is {}",
+            "[peer] certificate was issued for node {}, but [node] id is {}",
             dialer.node(),
             config.node.id
         );
         // The replicated state has the same CAs, but is unreadable until the node is unsealed.
         if let Err(error) = known_peers::read(&config.node.data_dir, &config.peer.dial).trust.give(&dialer) {
-            tracing::warn!(%error, "the authorities of nodes that were written down cannot be used");
+            tracing::warn!(%error, "cannot use the saved node CAs");
         }
         let console = UsedPair::of_console(config)?;
         let own = console.as_ref().map(|own| client_port(&of_clients, own.pair())).transpose().context("[console]")?;
@@ -178,7 +178,7 @@ impl TlsFiles {
             let (of_cluster, _) = self.tls.dialer.trusted();
             anyhow::ensure!(
                 of_cluster.is_empty() || pki::is_signed_by(&pair.certificate, &of_cluster),
-                "{} is of an authority that the other nodes do not know",
+                "{} was issued by a CA that the other nodes do not trust",
                 pair.path.display()
             );
             let used = self.tls.dialer.renew(&pair.certificate, &pair.key);
@@ -217,7 +217,7 @@ impl TlsFiles {
     /// Fails without changing anything if the set is empty or a CA is unusable.
     pub(crate) fn trust_clients_of(&mut self, authorities: Authorities) -> anyhow::Result<()> {
         if authorities != self.of_clients {
-            let port = client_port(&authorities, self.client.pair()).context("the authorities of clients")?;
+            let port = client_port(&authorities, self.client.pair()).context("cannot use the client CAs")?;
             self.tls.client.renew(&port);
             self.of_clients = authorities;
         }
@@ -255,12 +255,12 @@ pub(crate) fn text(authorities: &Authorities) -> String {
 
 pub(crate) fn warn_of_skipped(path: &Path, skipped: Option<PemError>) {
     if let Some(cause) = skipped {
-        tracing::warn!(file = %path.display(), %cause, "a part of the file is ignored");
+        tracing::warn!(file = %path.display(), %cause, "ignoring part of the PEM file");
     }
 }
 
 fn took(path: &Path) {
-    tracing::info!(file = %path.display(), "the file has changed and is used on new connections");
+    tracing::info!(file = %path.display(), "reloaded a changed TLS file; new connections will use it");
 }
 
 #[cfg(test)]

@@ -36,8 +36,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a starting node checks whether it can send its first report.
 const FIRST_REPORT_POLL: Duration = Duration::from_millis(20);
 
-const ROTATE: &str = "`conclave cluster authority rotate` makes the next one";
-const ADD: &str = "give the cluster the next one with `conclave cluster client-ca add`";
+const ROTATE: &str = "rotate it with `conclave cluster authority rotate`";
+const ADD: &str = "add its successor with `conclave cluster client-ca add`";
 
 /// Reloads, renews and reports a node's certificates.
 pub(crate) struct Keeper {
@@ -77,7 +77,7 @@ impl Keeper {
             loop {
                 tokio::select! {
                     () = tokio::time::sleep(pause) => {}
-                    Some(()) = hangup.recv() => tracing::info!("SIGHUP: the files of certificates are read again"),
+                    Some(()) = hangup.recv() => tracing::info!("received SIGHUP; reloading certificate files"),
                 }
                 working.lock().await.look(SystemTime::now()).await;
             }
@@ -98,9 +98,9 @@ impl Keeper {
         let mut failures = self.look_here(now);
         if let Some(replica) = self.replica.clone().filter(is_in_cluster) {
             let renewed = self.renew_for_peers(&replica, now).await;
-            failures.extend(failure("the certificate of the peer port is not renewed", renewed));
+            failures.extend(failure("cannot renew the peer port certificate", renewed));
             let reported = self.report(&replica, now).await;
-            failures.extend(failure("the cluster does not know the certificates of this node", reported));
+            failures.extend(failure("cannot report this node's certificates to the cluster", reported));
         }
         self.tell(failures);
     }
@@ -111,11 +111,12 @@ impl Keeper {
         unusable.extend(self.trust_clients().err());
         let reload_failed = !unusable.is_empty();
         let unusable = unusable.into_iter().map(Err);
-        let mut failures: Vec<String> =
-            unusable.filter_map(|error| failure("a file cannot be used, and the old one is", error)).collect();
+        let mut failures: Vec<String> = unusable
+            .filter_map(|error| failure("cannot load a changed file; keeping the previous version", error))
+            .collect();
         let renewed = self.renew_for_clients(now);
-        failures.extend(failure("the certificate of the client port is not renewed", renewed));
-        failures.extend(failure("the certificates cannot be shown", self.show(reload_failed)));
+        failures.extend(failure("cannot renew the client port certificate", renewed));
+        failures.extend(failure("cannot update the certificate metrics", self.show(reload_failed)));
         failures
     }
 
@@ -170,7 +171,7 @@ impl Keeper {
     fn renew(&mut self, role: AuthorityRole, issued: Issued) -> anyhow::Result<()> {
         let until = date(*validity(&issued.certificate)?.end());
         self.files.renew(role, issued)?;
-        tracing::info!(certificate = role.name(), until, "the node has renewed a certificate");
+        tracing::info!(certificate = role.name(), until, "certificate renewed");
         Ok(())
     }
 
@@ -224,10 +225,10 @@ impl Keeper {
         all.push(if of_nodes.is_empty() {
             longest("node-ca", self.config.peer.node_ca.clone(), &text(self.files.node_ca()), ROTATE)?
         } else {
-            longest("node-ca", "authority of nodes".into(), &of_nodes, ROTATE)?
+            longest("node-ca", "node CA".into(), &of_nodes, ROTATE)?
         });
         if !of_servers.is_empty() {
-            all.push(longest("server-ca", "authority of client ports".into(), &of_servers, ROTATE)?);
+            all.push(longest("server-ca", "server CA".into(), &of_servers, ROTATE)?);
         }
         self.certificates.show(all, reload_failed);
         Ok(())
@@ -277,7 +278,7 @@ async fn report_early(keeper: Arc<Mutex<Keeper>>) {
 /// Returns the CA that expires last. The others are being phased out.
 fn longest(name: &'static str, path: PathBuf, authorities: &str, advice: &'static str) -> anyhow::Result<Certificate> {
     let valid = pki::validities(authorities)?.into_iter().max_by_key(|valid| *valid.end());
-    Ok(Certificate { name, path, valid: valid.context("there is no authority")?, care: Care::Follow(advice) })
+    Ok(Certificate { name, path, valid: valid.context("no CA certificate found")?, care: Care::Follow(advice) })
 }
 
 fn failure(what: &str, result: anyhow::Result<()>) -> Option<String> {
@@ -291,7 +292,7 @@ fn is_in_cluster(replica: &Replica) -> bool {
 
 async fn propose(replica: &Replica, report: Command) -> anyhow::Result<()> {
     let receipt = replica.propose_own(report, REPORT_TIMEOUT).await?;
-    receipt.outcome.map(drop).map_err(|refusal| anyhow::anyhow!("the cluster refuses the report: {refusal:?}"))
+    receipt.outcome.map(drop).map_err(|refusal| anyhow::anyhow!("the cluster rejected the report: {refusal:?}"))
 }
 
 /// Removes the cluster's own CAs. Their keys are in the state, so they must never authenticate clients, even if a file

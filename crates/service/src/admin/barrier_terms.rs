@@ -190,7 +190,7 @@ impl Turns {
         match self.step(pipeline, raft_term).await {
             Ok(goes_on) => goes_on,
             Err(why) => {
-                tracing::warn!(why, "work on the barrier terms has to wait");
+                tracing::warn!(why, "barrier key term maintenance failed; will retry");
                 false
             }
         }
@@ -215,11 +215,11 @@ impl Turns {
             match prepared {
                 Ok(prepared) => {
                     set_keyring(pipeline, made_of, prepared, false).await?;
-                    tracing::info!(?due, after = terms.newest, "a new barrier term begins");
+                    tracing::info!(?due, after = terms.newest, "started a new barrier key term");
                     return Ok(true);
                 }
                 // The keyring may be full, so carry on: retiring old terms frees space.
-                Err(why) => tracing::warn!(?due, why, "the newest barrier term is due to be followed, and is not"),
+                Err(why) => tracing::warn!(?due, why, "barrier key term rotation is due but failed"),
             }
         } else {
             self.health.overdue.store(false, Ordering::Relaxed);
@@ -253,7 +253,7 @@ impl Turns {
                 Ok(said) if said.active_term == terms.newest => holdings.push((*id, *said)),
                 Ok(_) => return Ok(false),
                 Err(why) => {
-                    tracing::debug!(member = %id, why, "older barrier terms stay, since a member does not answer");
+                    tracing::debug!(member = %id, why, "cannot retire older barrier key terms: a member did not respond");
                     return Ok(false);
                 }
             }
@@ -276,14 +276,14 @@ impl Turns {
                 .replicated
                 .compact(*member)
                 .await
-                .map_err(|why| format!("member {member} is not compacted: {why}"))?;
+                .map_err(|why| format!("failed to compact member {member}: {why}"))?;
             return Ok(true);
         }
         let published = pipeline.replicated.local_state();
         let current = published.state.keyring().cloned();
         let left = self.ask(move |keeper| keeper.retire(current.as_deref(), terms.newest)).await?;
         set_keyring(pipeline, MadeOf::of(&published), left, true).await?;
-        tracing::info!(before = terms.newest, "older barrier terms are retired");
+        tracing::info!(before = terms.newest, "retired older barrier key terms");
         self.fence = None;
         Ok(false)
     }
@@ -372,7 +372,7 @@ pub fn resealed_for(state: &State, from: &Barrier, to: &Barrier) -> Result<Vec<R
 
 /// Decrypts a key in the state with one encryption barrier and re-encrypts it with another.
 fn resealed(state: &State, from: &Barrier, to: &Barrier, key: &SealedKey, sealed: &[u8]) -> Result<Vec<u8>, String> {
-    let failed = |error: &dyn std::fmt::Display| format!("{key:?} cannot be sealed again: {error}");
+    let failed = |error: &dyn std::fmt::Display| format!("failed to re-encrypt {key:?}: {error}");
     let again = |kind, name: &[u8]| {
         let opened = from.open(kind, name, sealed).map_err(|error| failed(&error))?;
         Ok(to.seal(kind, name, &opened))
@@ -386,11 +386,12 @@ fn resealed(state: &State, from: &Barrier, to: &Barrier, key: &SealedKey, sealed
         SealedKey::MfaSeed(serial) => again(SealedKind::MfaSeed, serial.as_bytes()),
         SealedKey::ReviewCredential(arn) => again(SealedKind::ReviewCredential, arn.as_bytes()),
         SealedKey::Authority(role) => {
-            let number = state.authority(*role).ok_or_else(|| failed(&"it is gone"))?.number;
+            let number =
+                state.authority(*role).ok_or_else(|| failed(&"the certificate authority no longer exists"))?.number;
             again(SealedKind::AuthorityKey, Authority::key_name(*role, number).as_bytes())
         }
         SealedKey::Material { key: id, number } => {
-            let account = state.encryption_key(id).ok_or_else(|| failed(&"its key is gone"))?.account;
+            let account = state.encryption_key(id).ok_or_else(|| failed(&"the KMS key no longer exists"))?.account;
             let opened = KeyMaterial::open(from, account, *id, *number, sealed).map_err(|error| failed(&error))?;
             Ok(opened.seal(to))
         }

@@ -201,7 +201,7 @@ fn parse_set_authority(input: SetAuthorityInput, _: &Namespace) -> Result<SetAut
     let key = PrivateKeyPem::new(key.unwrap_or_default());
     let certificate = input.certificate.filter(|text| text.len() <= limits::AUTHORITY_BYTES).unwrap_or_default();
     let authority = CertificateAuthority::from_pem(&certificate, key);
-    let authority = authority.map_err(|error| ApiError::validation(format!("The authority is refused: {error}.")))?;
+    let authority = authority.map_err(|error| ApiError::validation(format!("Invalid CA: {error}.")))?;
     Ok(SetAuthorityRequest { role, authority })
 }
 
@@ -240,7 +240,7 @@ fn must_make_no_clients(state: &State, certificate: &str) -> Result<(), ApiError
     if !state.client_authorities(of_files).iter().any(|known| pki::have_one_key(known, certificate)) {
         return Ok(());
     }
-    let message = "This authority signs certificates of clients, and its key must not be in the cluster.";
+    let message = "This CA signs client certificates, so its key must not be stored in the cluster.";
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
@@ -256,8 +256,8 @@ fn must_have_signed_nodes(ctx: &RequestContext<'_>, role: AuthorityRole, certifi
     if state.nodes().all(is_theirs) {
         return Ok(());
     }
-    let message = "This authority has not signed the certificates that all nodes have now. Give the one of the \
-                   directory that they were issued from, while all nodes run.";
+    let message = "This CA did not sign the current certificates of all nodes. Use the CA from the directory in which they \
+         were issued, and make sure that all nodes are running.";
     Err(ApiError::new(ErrorCode::InvalidRequest, message))
 }
 
@@ -272,7 +272,7 @@ fn certified_by_present(
     let certified = opened.and_then(|present| Ok(present.authority().certify(authority, now)?));
     certified.map_err(|error| {
         let (error, role) = (&error as &dyn std::error::Error, role.name());
-        tracing::error!(error, role, "an authority cannot certify the next one");
+        tracing::error!(error, role, "failed to cross-sign the new CA");
         ErrorCode::InternalService.into()
     })
 }
@@ -322,8 +322,7 @@ fn parse_set_client_authority(
     _: &Namespace,
 ) -> Result<SetClientAuthorityRequest, ApiError> {
     let certificate = only_certificate(input.certificate.as_deref())?;
-    pki::must_be_authority(&certificate)
-        .map_err(|error| ApiError::validation(format!("The authority is refused: {error}.")))?;
+    pki::must_be_authority(&certificate).map_err(|error| ApiError::validation(format!("Invalid CA: {error}.")))?;
     Ok(SetClientAuthorityRequest { certificate, trusted: input.trusted.unwrap_or_default() })
 }
 
@@ -332,7 +331,7 @@ impl Write for SetClientAuthority {
         let (certificate, trusted) = (request.certificate.as_str(), request.trusted);
         let state = ctx.state();
         if trusted && ROLES.into_iter().any(|role| signs_for(state, role, certificate)) {
-            let message = "This authority signs certificates of the cluster itself. Clients need one of their own.";
+            let message = "This CA signs the cluster's own certificates. Use a separate CA for clients.";
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         if !trusted {
@@ -343,7 +342,7 @@ impl Write for SetClientAuthority {
     }
 
     fn output(_: Applied, request: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, ctx, if request.trusted { "one more" } else { "one less" });
+        administration(Self::ACTION, ctx, if request.trusted { "CA added" } else { "CA removed" });
         Some(())
     }
 }
@@ -366,7 +365,7 @@ fn must_leave_an_authority(state: &State, certificate: &str) -> Result<(), ApiEr
         let removed = state.removed_client_authorities().iter().map(|removed| &**removed).chain([certificate]);
         if trusted.iter().all(|known| removed.clone().any(|removed| pki::have_one_key(known, removed))) {
             let id = node.node;
-            let message = format!("Node {id} would trust no authority of clients any more. Add the next one first.");
+            let message = format!("Node {id} would no longer trust any client CA. Add the replacement first.");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
     }
@@ -375,7 +374,7 @@ fn must_leave_an_authority(state: &State, certificate: &str) -> Result<(), ApiEr
 
 fn role(name: Option<&str>) -> Result<AuthorityRole, ApiError> {
     let role = ROLES.into_iter().find(|role| Some(role.name()) == name);
-    role.ok_or_else(|| ApiError::validation("The authority is \"node\" or \"server\"."))
+    role.ok_or_else(|| ApiError::validation("The authority must be \"node\" or \"server\"."))
 }
 
 /// Parses exactly one PEM certificate and returns it in canonical form.
@@ -383,5 +382,5 @@ fn only_certificate(text: Option<&str>) -> Result<String, ApiError> {
     let text = text.filter(|text| text.len() <= limits::AUTHORITY_BYTES).unwrap_or_default();
     let certificates = pki::certificates(text).unwrap_or_default();
     let only = <[String; 1]>::try_from(certificates);
-    only.map(|[only]| only).map_err(|_| ApiError::validation("One certificate of an authority is needed, in PEM."))
+    only.map(|[only]| only).map_err(|_| ApiError::validation("Exactly one PEM-encoded CA certificate is required."))
 }

@@ -407,9 +407,9 @@ fn check_node(id: NodeId, member: &Member) -> Result<(), ApiError> {
 fn is_elsewhere(id: NodeId, known: &Member) -> String {
     let Member { peer_address, client_address } = known;
     format!(
-        "node {id} is a member at another address: --peer-addr {peer_address} --client-addr {client_address}. Nothing was \
-         changed. A member keeps its addresses; for others, remove the node and add it under a new id, as in \"Replace a \
-         node\" in deploy/README.md"
+        "node {id} is a member at another address: --peer-addr {peer_address} --client-addr {client_address}. \
+         Nothing was changed. To change a member's addresses, remove the node and add it under a new ID; see \
+         \"Replace a node\" in the manual"
     )
 }
 

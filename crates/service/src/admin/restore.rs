@@ -211,9 +211,7 @@ use_case! {
 fn parse_resume_cluster(input: ResumeInput, _: &Namespace) -> Result<ResumeRequest, ApiError> {
     let rotate = input.rotate.unwrap_or_default();
     if rotate.len() > ROTATED_AT_ONCE {
-        return Err(ApiError::validation(format_args!(
-            "At most {ROTATED_AT_ONCE} secrets can be rotated anew by one call."
-        )));
+        return Err(ApiError::validation(format_args!("One call can rotate at most {ROTATED_AT_ONCE} secrets.")));
     }
     let rotate = rotate.iter().map(|arn| SecretArn::from_stored(arn)).collect();
     Ok(ResumeRequest { epoch: input.epoch.unwrap_or_default().cast_unsigned(), rotate })
@@ -247,17 +245,17 @@ impl Administration for ResumeCluster {
             let rotate = RotateSecret { target, token, function, rules, immediately: true };
             // A secret that was deleted or is already rotating needs no action.
             if let Err(refusal) = propose(replica, Principal::System, Command::RotateSecret(rotate), deadline).await? {
-                tracing::debug!(?refusal, "a secret is not rotated anew");
+                tracing::debug!(?refusal, "skipped rotation on resume");
             }
         }
         Ok(hold_of(replica, &replica.local_state().state, service.pipeline.clock.now()))
     }
 }
 
-const NOT_RESTORED: &str = "The cluster was not restored from a backup, or it was restored once more meanwhile.";
+const NOT_RESTORED: &str = "The cluster was not restored from a backup, or has been restored again in the meantime.";
 
 fn still_serves(at: &str) -> String {
-    format!("The cluster still serves at {at}, as it was before the restore. Stop those nodes, or this cluster.")
+    format!("The old cluster from before the restore is still serving at {at}. Stop its nodes, or stop this cluster.")
 }
 
 async fn propose(

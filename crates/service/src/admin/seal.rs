@@ -37,8 +37,7 @@ pub(crate) const CHANGE_TIME: Duration = Duration::from_secs(45);
 const FAILED_ATTEMPT: Duration = Duration::from_secs(1);
 /// Delay before retrying a proposal that may or may not have been appended.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-const CHANGED_MEANWHILE: &str = "The keyring has been changed meanwhile, and not by this command. Look at it and try \
-                                 again.";
+const CHANGED_MEANWHILE: &str = "The keyring was changed concurrently by another command. Review it and try again.";
 
 /// Identifies a root key provider in the keyring.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -511,19 +510,20 @@ no_resource!(VerifyProvidersRequest);
 fn given(credentials: Option<Vec<CredentialInput>>) -> Result<Vec<Given>, ApiError> {
     let credentials = credentials.unwrap_or_default();
     if credentials.len() > limits::CREDENTIALS_PER_REQUEST {
-        return Err(ApiError::validation("credentials: there are too many"));
+        return Err(ApiError::validation("credentials: too many were supplied"));
     }
     let credential = |input: CredentialInput| match (input.passphrase, input.share) {
         (Some(passphrase), None) => Ok(Given::Passphrase(passphrase)),
         (None, Some(share)) => text(&share).map(Given::Share),
-        _ => Err(ApiError::validation("credentials: one of them is empty")),
+        _ => Err(ApiError::validation("credentials: an entry is empty; each needs either a passphrase or a share")),
     };
     credentials.into_iter().map(credential).collect()
 }
 
 fn text(secret: &Plaintext) -> Result<Zeroizing<String>, ApiError> {
     let text = str::from_utf8(secret.expose_secret());
-    text.map(|text| Zeroizing::new(text.to_owned())).map_err(|_| ApiError::validation("credentials: a share is a text"))
+    text.map(|text| Zeroizing::new(text.to_owned()))
+        .map_err(|_| ApiError::validation("credentials: a share must be UTF-8 text"))
 }
 
 fn change(input: ChangeKeyringInput) -> Result<KeyringChange, ApiError> {
@@ -554,12 +554,12 @@ fn new_provider(input: AddProviderInput) -> Result<NewProvider, ApiError> {
 }
 
 fn count(shares: Option<i64>) -> Result<u8, ApiError> {
-    u8::try_from(shares.unwrap_or_default()).map_err(|_| ApiError::validation("shares: there can be 255 of them"))
+    u8::try_from(shares.unwrap_or_default()).map_err(|_| ApiError::validation("shares: at most 255 are allowed"))
 }
 
 fn provider(input: ProviderInput) -> Result<ProviderId, ApiError> {
     let kind = ProviderKind::ALL.into_iter().find(|kind| input.kind.as_deref() == Some(kind.as_str()));
-    let kind = kind.ok_or_else(|| ApiError::validation("provider: its kind is unknown"))?;
+    let kind = kind.ok_or_else(|| ApiError::validation("provider: unknown kind"))?;
     Ok(ProviderId { kind, id: input.id.unwrap_or_default() })
 }
 

@@ -158,7 +158,7 @@ use_case! {
 
 fn parse_revert_upgrade(input: RevertUpgradeInput, _: &Namespace) -> Result<RevertUpgradeRequest, ApiError> {
     let level = input.level.and_then(|level| u32::try_from(level).ok());
-    let level = level.ok_or_else(|| ApiError::validation("The level that is taken back must be named."))?;
+    let level = level.ok_or_else(|| ApiError::validation("Specify the level (cluster version) to revert."))?;
     Ok(RevertUpgradeRequest { level: Level(level) })
 }
 

@@ -104,7 +104,10 @@ impl Service {
 /// Returns the error for a node that has started but has not been added to a cluster. It has no identities, so
 /// authentication would misleadingly report an unknown caller.
 pub(crate) fn in_no_cluster(id: NodeId) -> ApiError {
-    ApiError::new(ErrorCode::ServiceUnavailable, format!("node {id} is in no cluster yet; ask one that is a member"))
+    ApiError::new(
+        ErrorCode::ServiceUnavailable,
+        format!("node {id} is not in a cluster yet; send the request to a cluster member"),
+    )
 }
 
 /// How long a status request waits for a quorum. After that, the caller is authorized against this node's local state.

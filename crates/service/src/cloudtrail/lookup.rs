@@ -48,14 +48,14 @@ use_case! {
 fn parse_lookup_events(input: LookupEventsInput, _: &Namespace) -> Result<EventsRequest, ApiError> {
     let attributes = input.lookup_attributes.unwrap_or_default();
     if attributes.len() > 1 {
-        let text = "You can specify one lookup attribute only.";
+        let text = "You can specify only one lookup attribute.";
         return Err(ApiError::new(ErrorCode::InvalidLookupAttributes, text));
     }
     let is_empty = match input.event_category.as_deref() {
         None => false,
         Some("insight") => true,
         Some(_) => {
-            let text = "The only event category that can be asked for is insight.";
+            let text = "The only valid event category is insight.";
             return Err(ApiError::new(ErrorCode::InvalidEventCategory, text));
         }
     };
@@ -106,7 +106,7 @@ fn request(
     until: Option<Timestamp>,
 ) -> Result<EventsRequest, ApiError> {
     let unknown = |at: usize| {
-        let text = format!("The lookup attribute {} has a key or a value that there is not.", at + 1);
+        let text = format!("Lookup attribute {} has an invalid key or value.", at + 1);
         ApiError::new(ErrorCode::InvalidLookupAttributes, text)
     };
     let attributes = attributes.into_iter().enumerate();

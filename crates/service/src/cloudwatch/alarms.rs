@@ -67,7 +67,7 @@ impl Common {
         }
         constraints.finish()?;
         if name.chars().any(char::is_control) {
-            return Err(refused("The name of an alarm has no control characters."));
+            return Err(refused("An alarm name must not contain control characters."));
         }
         let [ok, alarm, unknown] = self.actions.map(|actions| topics(actions.unwrap_or_default(), home));
         let terms = AlarmTerms {
@@ -91,7 +91,7 @@ fn topics(actions: Vec<String>, home: &Namespace) -> Result<Vec<Arc<str>>, ApiEr
         _ => false,
     };
     if !actions.iter().all(is_topic) {
-        return Err(refused("An action is the ARN of a topic: arn:aws:sns:REGION:ACCOUNT:NAME."));
+        return Err(refused("An action must be a topic ARN: arn:aws:sns:REGION:ACCOUNT:NAME."));
     }
     let own = Topic::arn_of(home, "");
     if !actions.iter().all(|action| action.starts_with(&own)) {
@@ -192,7 +192,7 @@ fn put(request: &On<AlarmTerms>, ctx: &RequestContext<'_>) -> Result<Option<Comm
         may_tag(ctx, Action::TagAlarm, &request.tags, request)?;
     }
     if known.is_some_and(|known| known.is_composite() != matches!(request.asked.watched, Watched::Rule(_))) {
-        return Err(refused("An alarm of the other type has this name."));
+        return Err(refused("An alarm of a different type already has this name."));
     }
     if let Watched::Rule(rule) = &request.asked.watched {
         check_rule(rule, &name, ctx)?;
@@ -209,7 +209,7 @@ fn new_state(input: SetAlarmStateInput, home: &Namespace) -> Result<On<NewState>
     let data = constraints.text("stateReasonData", input.state_reason_data, 0..=4_000);
     constraints.finish()?;
     if data.as_ref().is_some_and(|data| !data.is_empty() && serde_json::from_str::<serde_json::Value>(data).is_err()) {
-        return Err(refused("StateReasonData is not JSON."));
+        return Err(refused("StateReasonData must be valid JSON."));
     }
     let value = value.ok_or_else(|| validate::missing("StateValue"))?;
     Ok(Subject::alarm(home, &name).with(NewState { value, reason, data }))

@@ -55,7 +55,7 @@ pub(crate) async fn count(pipeline: &Pipeline<impl Replicated>, node: NodeId, en
         (report, budgets) = match counted.await {
             Ok(Ok((report, budgets))) if report.through > after => (report, budgets),
             Ok(Err(reason)) => {
-                return tracing::warn!(%node, %reason, "requests are not counted: the audit trail cannot be read");
+                return tracing::warn!(%node, %reason, "cannot count requests: failed to read the audit trail");
             }
             Ok(Ok(_)) | Err(_) => return,
         };
@@ -72,7 +72,7 @@ fn tally(trail: &Arc<dyn Trail>, mut tally: Tally<'_>, node: NodeId, after: u64)
         !tally.is_full() && located.place.sequence - after < RECORDS_AT_ONCE
     })?;
     for ((account, reason), count) in tally.dropped_points() {
-        tracing::warn!(%account, reason, count, "metric filters have dropped points");
+        tracing::warn!(%account, reason, count, "metric filters dropped data points");
     }
     Ok(tally.into_report(node, after, through))
 }

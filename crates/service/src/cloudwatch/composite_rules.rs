@@ -27,14 +27,18 @@ pub(super) fn check_rule(text: &str, name: &str, ctx: &RequestContext<'_>) -> Re
     let (all, home) = (ctx.state().monitoring(), &ctx.namespace);
     let rule = Rule::parse(text, home).map_err(refused)?;
     if let Some(child) = rule.children().find(|child| all.alarm(home, child).is_none()) {
-        return Err(refused(format!("The alarm {child} of the rule does not exist.")));
+        return Err(refused(format!("The alarm {child} in the rule does not exist.")));
     }
     if let Some(child) = walk(ctx, PLAN_STEPS, |_, steps| rule.contradiction(steps)).map_err(loading)? {
         return Err(refused(format!("The rule can never be true: it is false in every state of the alarm {child}.")));
     }
     let is_cyclic =
         walk(ctx, PLAN_STEPS, |rules, steps| AlarmGraph::new(all, home, rules, steps).closes_cycle(name, &rule, steps));
-    if is_cyclic.map_err(loading)? { Err(refused("The rule leads back to its own alarm.")) } else { Ok(()) }
+    if is_cyclic.map_err(loading)? {
+        Err(refused("The rule creates a cycle: it depends on its own alarm."))
+    } else {
+        Ok(())
+    }
 }
 
 /// Rejects the deletion of alarms that a remaining rule names.
@@ -46,7 +50,10 @@ pub(super) fn check_unreferenced(deleted: &[&Arc<Alarm>], ctx: &RequestContext<'
             let Some(rule) = rules.rule(parent, steps).map_err(loading)? else { continue };
             steps.take(rule.children().map(|child| 64 + child.len() as u64).sum());
             if let Some(child) = rule.children().find(|child| names.contains(child)) {
-                return Err(refused(format!("The alarm {child} is in the rule of the alarm {}.", parent.name)));
+                return Err(refused(format!(
+                    "The alarm {child} is referenced by the rule of the alarm {}.",
+                    parent.name
+                )));
             }
         }
         Ok(())

@@ -107,9 +107,9 @@ impl Route {
     fn log(&self, Failure { reason, detail, is_permanent }: &Failure) {
         let (account, subscription) = (self.home.account, &*self.subscription);
         if *is_permanent {
-            tracing::error!(%account, subscription, reason, detail, "a message was not delivered and is dropped");
+            tracing::error!(%account, subscription, reason, detail, "message delivery failed; dropping the message");
         } else {
-            tracing::warn!(%account, subscription, reason, detail, "a message was not delivered and will be retried");
+            tracing::warn!(%account, subscription, reason, detail, "message delivery failed; will retry");
         }
     }
 }

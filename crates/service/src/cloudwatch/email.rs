@@ -63,7 +63,7 @@ impl Mailer {
         let MailServer { host, port, tls, authorities, login, from, domains, ehlo_name } = server;
         // The parser's error can quote the file, which may also hold a private key.
         let authorities = authorities.map(|pem| Certificate::from_pem(pem.as_bytes())).transpose();
-        let authorities = authorities.map_err(|_| "ca: the file is not PEM")?;
+        let authorities = authorities.map_err(|_| "ca: the file is not in PEM format")?;
         let parameters = || {
             let mut builder = TlsParameters::builder(host.clone());
             if let Some(authorities) = authorities {
@@ -82,7 +82,7 @@ impl Mailer {
             let password = String::from_utf8_lossy(password.expose_secret()).into_owned();
             builder = builder.credentials(Credentials::new(user, password));
         }
-        let from: Address = from.parse().map_err(|_| "from: an address such as conclave@example.com")?;
+        let from: Address = from.parse().map_err(|_| "from: expected an email address such as conclave@example.com")?;
         let greeting = match ehlo_name {
             Some(name) => client_id(&name).ok_or("ehlo_name: expected a host name or an IP address")?,
             None => default_client_id(std::fs::read_to_string("/proc/sys/kernel/hostname").ok().as_deref(), &from),

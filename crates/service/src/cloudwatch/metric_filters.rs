@@ -72,16 +72,20 @@ fn new_filter(input: PutMetricFilterInput, home: &Namespace) -> Result<On<(Arc<s
     pattern(&text)?.check_against_records().map_err(invalid)?;
     validate::must_be_own(&namespace)?;
     if Decimal::parse(&value).is_none() && Selector::parse(&value).is_none() {
-        return Err(invalid("The metricValue is a number, or a member of the record such as $.eventCount."));
+        return Err(invalid("metricValue must be a number or a record field such as $.eventCount."));
     }
     if dimensions.iter().any(|dimension| Selector::parse(&dimension.value).is_none()) {
-        return Err(invalid("The value of a dimension is a member of the record, such as $.eventName."));
+        return Err(invalid("A dimension value must be a record field such as $.eventName."));
     }
     let fields = dimensions.iter().map(|dimension| &*dimension.value).chain([value.as_str()]);
     fields.filter_map(Selector::parse).try_for_each(|field| field.check_against_records()).map_err(invalid)?;
     let default_value = match given.default_value.map(decimal) {
         Some(Some(number)) if dimensions.is_empty() => Some(number.to_string().into()),
-        Some(_) => return Err(invalid("A defaultValue is a number below 10^20, for a metric without dimensions.")),
+        Some(_) => {
+            return Err(invalid(
+                "defaultValue must be a number below 10^20, and is allowed only for a metric without dimensions.",
+            ));
+        }
         None => None,
     };
     let metric = Metric { namespace: namespace.into(), name: metric_name.into(), dimensions };

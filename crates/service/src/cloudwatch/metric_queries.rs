@@ -175,7 +175,8 @@ fn query(given: MetricDataQueryInput, number: usize) -> Result<Query, ApiError> 
     let unit = validate::unit(&mut constraints, &format!("{path}unit"), stat.unit.as_deref());
     constraints.finish()?;
     let statistic = stat.stat.as_deref().and_then(Statistic::parse);
-    let unknown = || refused("Stat is SampleCount, Average, Sum, Minimum, Maximum, or a percentile from p0 to p100.");
+    let unknown =
+        || refused("Stat must be SampleCount, Average, Sum, Minimum, Maximum, or a percentile from p0 to p100.");
     let wanted = Wanted { metric, unit, period_seconds: period(stat.period)? };
     Ok(Query { id, label, wanted, statistic: statistic.ok_or_else(unknown)? })
 }

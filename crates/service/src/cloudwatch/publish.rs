@@ -27,7 +27,7 @@ use_case! {
 fn parse(input: PublishInput, home: &Namespace) -> Result<On<NoticeText>, ApiError> {
     let topic = Subject::topic_by_arn(home, "TopicArn", input.topic_arn.or(input.target_arn))?;
     if input.message_structure.is_some() {
-        return Err(invalid("Invalid parameter: MessageStructure Reason: all receivers get the same message"));
+        return Err(invalid("Invalid parameter: MessageStructure Reason: per-protocol messages are not supported"));
     }
     let message =
         input.message.filter(|text| !text.is_empty()).ok_or_else(|| invalid("Invalid parameter: Empty message"))?;
@@ -39,7 +39,10 @@ fn parse(input: PublishInput, home: &Namespace) -> Result<On<NoticeText>, ApiErr
     let given = input.message_attributes.unwrap_or_default();
     let attributes = (given.len() <= ATTRIBUTES).then(|| given.into_iter().map(attribute).collect()).flatten();
     let attributes = attributes.ok_or_else(|| {
-        invalid("Invalid parameter: MessageAttributes Reason: at most 10, each with a name and a value of its type")
+        invalid(
+            "Invalid parameter: MessageAttributes Reason: at most 10 are allowed, and each needs a name and a value \
+             that matches its type",
+        )
     })?;
     let text =
         NoticeText { id: new_id().into(), subject: input.subject.map(Into::into), message: message.into(), attributes };

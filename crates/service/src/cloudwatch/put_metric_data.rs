@@ -62,7 +62,10 @@ fn parse(input: PutMetricDataInput, home: &Namespace) -> Result<NewPoints, ApiEr
         data.extend(datum(given, place + 1, &namespace, home)?);
     }
     if data.iter().map(|(datum, _)| bytes(datum)).sum::<usize>() > COMMAND_BYTES {
-        return Err(ApiError::new(ErrorCode::RequestTooLarge, "The points are too large for one request. Send fewer."));
+        return Err(ApiError::new(
+            ErrorCode::RequestTooLarge,
+            "The data points are too large for one request. Send fewer per request.",
+        ));
     }
     Ok(NewPoints { namespace, data })
 }
@@ -120,7 +123,9 @@ fn point(given: MetricDatumInput, member: &str) -> Result<Option<Point>, ApiErro
         let (sum, value, count) = (number(value * count, member)?, number(value, member)?, number(count, member)?);
         let one = Point { count, sum, min: value, max: value, ..Point::default() };
         match &mut all {
-            _ if count < Decimal::ZERO => return Err(invalid(format!("The parameter {member}.Counts is negative."))),
+            _ if count < Decimal::ZERO => {
+                return Err(invalid(format!("The parameter {member}.Counts must not be negative.")));
+            }
             _ if count == Decimal::ZERO => {}
             Some(all) => all.add(&one),
             None => all = Some(one),

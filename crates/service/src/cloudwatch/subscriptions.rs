@@ -26,10 +26,10 @@ use crate::pipeline::{Pipeline, Plan, Read, RequestContext, UseCase, Write};
 
 const PAGE: usize = 100;
 const FILTER_POLICY_BYTES: usize = 8 << 10;
-const NOT_FINAL: &str = "Invalid parameter: Endpoint Reason: credentials in the URL work once the upgrade is final: \
-                         `conclave cluster upgrade finalize`.";
-const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes may not send to this receiver. The operator \
-                           allows receivers in the section [notify] of their configuration.";
+const NOT_FINAL: &str = "Invalid parameter: Endpoint Reason: credentials in the URL are not supported until the upgrade is finalized. \
+     Run `conclave cluster upgrade finalize`.";
+const NOT_ALLOWED: &str = "Invalid parameter: Endpoint Reason: the nodes may not send to this receiver. An operator can allow it in the \
+     [notify] section of the node configuration.";
 
 use_case! {
     /// Lists the subscriptions of all topics.
@@ -153,7 +153,7 @@ impl<const IS_ALLOWED: bool> Write for Subscribe<IS_ALLOWED> {
             }
             Some(known) => Ok(Plan::Answer(Subscribed(arn_of(topic, known)))),
             None if all.len() >= limits::SUBSCRIPTIONS_PER_TOPIC => {
-                Err(invalid(format!("A topic has at most {} subscriptions.", limits::SUBSCRIPTIONS_PER_TOPIC)))
+                Err(invalid(format!("A topic can have at most {} subscriptions.", limits::SUBSCRIPTIONS_PER_TOPIC)))
             }
             None => Ok(Plan::Propose(with_subscriptions(topic, |all| all.push(new.clone())))),
         }
@@ -179,18 +179,24 @@ fn set(subscription: &mut Subscription, name: &str, value: &str) -> Result<(), A
     match (name, value) {
         ("RawMessageDelivery", _) => match value.to_ascii_lowercase().parse() {
             Ok(is_raw) => subscription.is_raw = is_raw,
-            Err(_) => return refusal("RawMessageDelivery is true or false"),
+            Err(_) => return refusal("RawMessageDelivery must be true or false"),
         },
         ("FilterPolicy", "" | "{}") => subscription.filter_policy = None,
-        ("FilterPolicy", _) if value.len() > FILTER_POLICY_BYTES => return refusal("FilterPolicy has at most 8 KiB"),
+        ("FilterPolicy", _) if value.len() > FILTER_POLICY_BYTES => {
+            return refusal("FilterPolicy must be at most 8 KiB");
+        }
         ("FilterPolicy", _) => subscription.filter_policy = Some(value.into()),
         ("FilterPolicyScope", "MessageAttributes" | "MessageBody") => {
             subscription.filters_body = value == "MessageBody"
         }
-        ("FilterPolicyScope", _) => return refusal("FilterPolicyScope is MessageAttributes or MessageBody"),
+        ("FilterPolicyScope", _) => return refusal("FilterPolicyScope must be MessageAttributes or MessageBody"),
         // Conclave lacks these features, so it accepts only the values that turn them off.
         ("DeliveryPolicy" | "RedrivePolicy" | "ReplayPolicy", "" | "{}") | ("SubscriptionRoleArn", "") => {}
-        _ => return refusal("a subscription has RawMessageDelivery, FilterPolicy and FilterPolicyScope"),
+        _ => {
+            return refusal(
+                "the supported subscription attributes are RawMessageDelivery, FilterPolicy and FilterPolicyScope",
+            );
+        }
     }
     Ok(())
 }

@@ -87,7 +87,7 @@ fn tags_after(request: &On<()>, ctx: &RequestContext<'_>) -> Result<Vec<Tag>, Ap
     let kept = request.subject.tags(ctx).ok_or_else(none)?.iter().filter(stays);
     let tags: Vec<Tag> = kept.chain(&request.tags).cloned().collect();
     if tags.len() > limits::TAGS_PER_REQUEST {
-        return Err(invalid(format!("A resource has at most {} tags.", limits::TAGS_PER_REQUEST)));
+        return Err(invalid(format!("A resource can have at most {} tags.", limits::TAGS_PER_REQUEST)));
     }
     Ok(tags)
 }

@@ -65,7 +65,7 @@ impl Subject {
         let refusal = |why: &str| Err(invalid(format!("Invalid parameter: {member} Reason: {why}")));
         let Some(arn) = arn else { return refusal("no value for required parameter") };
         match arn.split(':').count() {
-            _ if arn.len() > ARN_CHARS => refusal("An ARN has at most 1024 characters"),
+            _ if arn.len() > ARN_CHARS => refusal("An ARN must have at most 1024 characters"),
             count @ ..6 => refusal(&format!("An ARN must have at least 6 elements, not {count}")),
             _ => {
                 let name = arn.strip_prefix(&Topic::arn_of(home, "")).unwrap_or_default().into();

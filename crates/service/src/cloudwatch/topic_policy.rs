@@ -32,7 +32,7 @@ impl TopicPolicy {
     /// Parses the value of the attribute `Policy`. Returns `None` for an empty value or the default policy.
     pub(super) fn parse(text: &str, topic_arn: &str, owner: AccountId) -> Result<Option<Self>, ApiError> {
         if text.len() > POLICY_BYTES {
-            return Err(rejected(&format!("a topic policy has at most {POLICY_BYTES} bytes")));
+            return Err(rejected(&format!("a topic policy must be at most {POLICY_BYTES} bytes")));
         }
         if text.is_empty() {
             return Ok(None);

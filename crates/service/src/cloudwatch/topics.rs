@@ -84,7 +84,7 @@ impl Settings {
 
 fn display_name(value: &str) -> Result<Arc<str>, ApiError> {
     let fits = value.chars().count() <= DISPLAY_NAME_CHARS && !value.chars().any(char::is_control);
-    let unfit = || invalid("Invalid parameter: DisplayName Reason: it has at most 100 characters, on one line");
+    let unfit = || invalid("Invalid parameter: DisplayName Reason: must be a single line of at most 100 characters");
     fits.then(|| value.into()).ok_or_else(unfit)
 }
 
@@ -103,7 +103,11 @@ fn check_neutral(name: &str, value: &str) -> Result<(), ApiError> {
         ("KmsMasterKeyId", _) => ("KMS keys for topics (all stored messages are encrypted)", ""),
         ("SignatureVersion", _) => ("SNS signatures (webhooks get an HMAC instead)", ""),
         ("TracingConfig", _) => ("tracing", "PassThrough"),
-        _ => return Err(invalid("Invalid parameter: AttributeName Reason: a topic has DisplayName and Policy")),
+        _ => {
+            return Err(invalid(
+                "Invalid parameter: AttributeName Reason: the supported topic attributes are DisplayName and Policy",
+            ));
+        }
     };
     if value.is_empty() || value == neutral {
         return Ok(());

@@ -41,9 +41,11 @@ impl Target for UsageQuery {
 }
 
 fn parse(input: GetUsageReportInput, _: &Namespace) -> Result<UsageQuery, ApiError> {
-    let month = input.month.map(|text| Month::parse(&text).ok_or_else(|| refused("A month is written like 2026-11.")));
+    let month = input.month.map(|text| {
+        Month::parse(&text).ok_or_else(|| refused("The month must be in the format YYYY-MM, such as 2026-11."))
+    });
     let by = input.group_by.map_or(Some(GroupBy::Account), |text| GroupBy::parse(&text));
-    let by = by.ok_or_else(|| refused("Usage is grouped by account, region, principal or tag:KEY."))?;
+    let by = by.ok_or_else(|| refused("Usage can be grouped by account, region, principal or tag:KEY."))?;
     Ok(UsageQuery { month: month.transpose()?, by, scope: Scope::OwnAccount })
 }
 
@@ -61,13 +63,17 @@ impl Read for GetUsageReport {
     async fn act(query: Authorized<'_, UsageQuery>, ctx: &RequestContext<'_>) -> Result<UsageReport, ApiError> {
         let (state, now, account) = (ctx.state().clone(), ctx.now, ctx.namespace.account);
         if !state.is_monitored() {
-            let text = "Usage is counted once the upgrade is final: `conclave cluster upgrade finalize`.";
+            let text = "Usage is not counted until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
             return Err(ApiError::new(ErrorCode::InvalidRequest, text));
         }
         let kept = Month::of(now).minus(limits::USAGE_MONTHS)..=Month::of(now);
         let (month, by) = (query.month.unwrap_or(*kept.end()), query.by.clone());
         if !kept.contains(&month) {
-            return Err(refused(format!("Usage is known for the months from {} to {}.", kept.start(), kept.end())));
+            return Err(refused(format!(
+                "Usage is available only for the months from {} to {}.",
+                kept.start(),
+                kept.end()
+            )));
         }
         let prices =
             ctx.extension::<OnceLock<Monitor>>().get().map(|monitor| monitor.prices.clone()).unwrap_or_default();

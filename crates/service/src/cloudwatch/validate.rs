@@ -83,7 +83,7 @@ pub(super) fn unit(constraints: &mut Constraints, path: &str, given: Option<&str
 
 pub(super) fn percentile(text: &str) -> Result<Statistic, ApiError> {
     let parsed = Statistic::parse(text).filter(|parsed| matches!(parsed, Statistic::Percentile(_)));
-    parsed.ok_or_else(|| invalid("An extended statistic is a percentile from p0 to p100."))
+    parsed.ok_or_else(|| invalid("An extended statistic must be a percentile from p0 to p100."))
 }
 
 /// Validates a request's tags, using the same rules as for secrets.

@@ -49,7 +49,7 @@ fn action(name: &str) -> Result<Action, ApiError> {
     found.ok_or_else(|| {
         ApiError::new(
             ErrorCode::InvalidInput,
-            "An action is one of Secrets Manager, such as secretsmanager:GetSecretValue.",
+            "The action must be a Secrets Manager action, such as secretsmanager:GetSecretValue.",
         )
     })
 }

@@ -29,7 +29,7 @@ use crate::pipeline::{Pipeline, Plan, Read, RequestContext, Write};
 /// A hash finishes quickly, so one client may use both slots. Waiters are served round-robin, and the busiest client is
 /// evicted from a full queue.
 const HASHES: PoolLimits = PoolLimits { capacity: 2, share_percent: 100, waiters: 32 };
-const WRONG_OLD: &str = "The old password was incorrect, or too many wrong ones were tried.";
+const WRONG_OLD: &str = "The old password is incorrect, or there were too many failed attempts.";
 
 type Asked = IdentityRequest<PasswordAsked>;
 
@@ -71,7 +71,7 @@ pub(super) fn must_fit(typed: &Plaintext) -> Result<(), ApiError> {
 
 fn violation() -> ApiError {
     let (least, most) = limits::LOGIN_PASSWORD_CHARS.into_inner();
-    ApiError::new(ErrorCode::PasswordPolicyViolation, format!("A password has {least} to {most} characters."))
+    ApiError::new(ErrorCode::PasswordPolicyViolation, format!("A password must have {least} to {most} characters."))
 }
 
 fn asked(user_name: Option<String>, hash: Option<Plaintext>, must_change: Option<bool>) -> Result<Asked, ApiError> {
@@ -163,8 +163,9 @@ impl Hashing {
         client: Client,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        let busy =
-            |_| ApiError::new(ErrorCode::Throttling, "The node checks too many passwords. Try again in a moment.");
+        let busy = |_| {
+            ApiError::new(ErrorCode::Throttling, "The node is busy with other password checks. Try again in a moment.")
+        };
         let slot = self.0.acquire(client).await.map_err(busy)?;
         // The slot is held as long as the work runs, even if the caller has disconnected.
         let done = tasks::blocking(move || (work(), slot).0).await;
@@ -307,7 +308,7 @@ impl<R: Replicated> Pipeline<R> {
         match self.propose(ctx, put(user, known.changed_at, Some(password))).await? {
             (Ok(_), index) => Ok(index),
             (Err(_), _) => {
-                Err(ApiError::new(ErrorCode::ServiceUnavailable, "The user has changed meanwhile. Try again."))
+                Err(ApiError::new(ErrorCode::ServiceUnavailable, "The user was modified concurrently. Try again."))
             }
         }
     }

@@ -84,7 +84,7 @@ fn parse(input: SearchSecretsInput, _: &Namespace) -> Result<Search, ApiError> {
     constraints.members("words", Some(words.len()), 0..=WORDS);
     let place = |token: String| {
         let parts = token.split_once(':').and_then(|(rank, name)| rank.parse().ok().zip(SecretName::parse(name).ok()));
-        parts.ok_or_else(|| ApiError::new(ErrorCode::InvalidNextToken, "The next token is not that of a search."))
+        parts.ok_or_else(|| ApiError::new(ErrorCode::InvalidNextToken, "The next token is not valid for a search."))
     };
     let search = Search {
         words,

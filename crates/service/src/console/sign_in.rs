@@ -27,13 +27,16 @@ use crate::sts::validate::MfaCode;
 const LINK_TIME: Duration = Duration::from_secs(60);
 /// Age after which a cookie is renewed on the next request.
 const RENEWAL: Duration = Duration::from_secs(5 * 60);
-const WRONG: &str = "The account, the user or the password is wrong. After five wrong passwords a user has to wait.";
-const WRONG_KEY: &str = "The access key or its secret is wrong.";
-const USED_LINK: &str = "The link is good once, for 60 seconds. `conclave console` makes another one.";
-const NEEDS_CODE: &str = "Enter the six digits that your MFA device shows.";
-const NEEDS_NEW: &str = "You have to choose a new password.";
-const NOT_FINAL: &str = "The console works once the upgrade is final: `conclave cluster upgrade finalize`.";
-const NO_CONSOLE: &str = "This node has no console. Add the section [console] to its configuration, and restart it.";
+const WRONG: &str =
+    "The account, user name or password is incorrect. After five failed attempts, the user is temporarily locked out.";
+const WRONG_KEY: &str = "The access key ID or secret access key is incorrect.";
+const USED_LINK: &str = "A sign-in link is valid once, for 60 seconds. Run `conclave console` to get a new one.";
+const NEEDS_CODE: &str = "Enter the six-digit code from your MFA device.";
+const NEEDS_NEW: &str = "You must choose a new password.";
+const NOT_FINAL: &str =
+    "The console is unavailable until the upgrade is finalized. Run `conclave cluster upgrade finalize`.";
+const NO_CONSOLE: &str =
+    "The console is not enabled on this node. Add a [console] section to its configuration and restart it.";
 
 /// A node's console endpoint, as reported by `conclave console`.
 pub struct ConsolePlace {
@@ -350,7 +353,7 @@ impl<R: Replicated> Pipeline<R> {
         let code = digits
             .and_then(|digits| digits.parse().ok())
             .ok_or_else(|| ApiError::new(ErrorCode::MissingParameter, NEEDS_CODE))?;
-        let Principal::User(user) = &ctx.principal else { return Err(unproved("Only users have MFA devices.")) };
+        let Principal::User(user) = &ctx.principal else { return Err(unproved("Only IAM users have MFA devices.")) };
         let mut plans = Vec::new();
         for device in ctx.state().mfa_devices_of(user.id) {
             let plan = mfa::use_up::<()>(ctx, &MfaCode { serial: device.serial.clone(), code }, None)?;
@@ -374,7 +377,8 @@ impl<R: Replicated> Pipeline<R> {
         }
         Err(ApiError::new(
             ErrorCode::MissingParameter,
-            "The MFA code is wrong or was used. After five wrong ones a device has to wait.",
+            "The MFA code is incorrect or was already used. After five failed attempts, the device is temporarily \
+             locked.",
         ))
     }
 

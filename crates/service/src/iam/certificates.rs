@@ -24,11 +24,11 @@ use crate::pipeline::authorize::{Action, Authorized};
 use crate::pipeline::macros::{changes, use_case};
 use crate::pipeline::{Plan, Read, RequestContext, UseCase, Write};
 
-const OF_ROOT: &str = "Only the root of the account changes what authenticates it.";
-const LAST_OF_ROOT: &str = "The certificate is the last one of the account's root, without which nobody administers the cluster: bind another \
-     one first.";
+const OF_ROOT: &str = "Only the account root user can change its own certificate bindings.";
+const LAST_OF_ROOT: &str = "This is the root user's last certificate, without which nobody could administer the cluster. Bind another one \
+     first.";
 
-const OF_THE_ACCOUNT: &str = "The URI must have the id of the account between its slashes:";
+const OF_THE_ACCOUNT: &str = "The URI must contain the account ID as a path segment:";
 
 use_case! {
     /// Binds a client certificate to a user or role, or to the caller by default.
@@ -80,7 +80,7 @@ impl Write for BindCertificate {
     fn refused_by_identity(why: IdentityRefusal, request: &Self::Request, _: &RequestContext<'_>) -> ApiError {
         match why {
             IdentityRefusal::EntityAlreadyExists => {
-                let text = format!("The client certificate {} is bound already.", request.uri);
+                let text = format!("The client certificate {} is already bound.", request.uri);
                 ApiError::new(ErrorCode::EntityAlreadyExists, text)
             }
             other => refusal(other, &request.entity),

@@ -55,10 +55,10 @@ pub(super) fn refusal(refusal: IdentityRefusal, entity: &Entity) -> ApiError {
         Refusal::TrustPolicyTooLong => (LimitExceeded, quota("ACLSizePerRole", limits::TRUST_POLICY_CHARS)),
         Refusal::TagQuota => (LimitExceeded, quota("TagsPerEntity", limits::TAGS_PER_IDENTITY)),
         Refusal::BindingQuota => (LimitExceeded, no_more_certificates()),
-        Refusal::BadCertificateName => (InvalidInput, "The name of the certificate is empty or too long.".to_owned()),
+        Refusal::BadCertificateName => (InvalidInput, "The certificate name is empty or too long.".to_owned()),
         Refusal::MalformedPolicyDocument => (MalformedPolicyDocument, "Syntax errors in policy.".to_owned()),
         Refusal::InvalidPrincipal => {
-            (MalformedPolicyDocument, "Invalid principal in policy: it names a user or a role that is not there.".to_owned())
+            (MalformedPolicyDocument, "Invalid principal in policy: it names a user or role that does not exist.".to_owned())
         }
         Refusal::MustDeactivateMfaDevices => (DeleteConflict, must("delete MFA device")),
         Refusal::MfaDeviceInUse => match entity {
@@ -68,17 +68,17 @@ pub(super) fn refusal(refusal: IdentityRefusal, entity: &Entity) -> ApiError {
             _ => (EntityAlreadyExists, "MFA Device is already in use.".to_owned()),
         },
         Refusal::MfaCodeUsed => {
-            (InvalidAuthenticationCode, "Authentication code for device is not valid: it was used.".to_owned())
+            (InvalidAuthenticationCode, "Authentication code for device is not valid: it was already used.".to_owned())
         }
         Refusal::MfaDeviceRests => {
-            (InvalidAuthenticationCode, "The device has shown too many wrong codes and takes none for a while.".to_owned())
+            (InvalidAuthenticationCode, "The MFA device is temporarily locked after too many wrong codes. Try again later.".to_owned())
         }
         Refusal::MfaDeviceQuota => (LimitExceeded, quota("MFADevices", limits::MFA_DEVICES_PER_ACCOUNT)),
         Refusal::MfaDevicesPerUserQuota => (LimitExceeded, quota("MfaDevicesPerUser", limits::MFA_DEVICES_PER_USER)),
         Refusal::OidcProviderQuota => {
             (LimitExceeded, quota("OpenIdConnectProvidersPerAccount", limits::OIDC_PROVIDERS_PER_ACCOUNT))
         }
-        Refusal::WrongKind => (InvalidInput, "What the request names cannot have that.".to_owned()),
+        Refusal::WrongKind => (InvalidInput, "The operation does not apply to this type of entity.".to_owned()),
     };
     ApiError::new(code, text)
 }
@@ -108,8 +108,8 @@ fn exists(entity: &Entity) -> String {
 fn no_more_certificates() -> String {
     let (of_tenant, most) = (limits::TENANT_CERTIFICATE_BINDINGS, limits::CERTIFICATE_BINDINGS);
     format!(
-        "No more client certificates can be bound. A tenant's account can have {of_tenant}, all tenants together {}, and \
-         the cluster {most}, beside the first one of each account.",
+        "No more client certificates can be bound. The limit is {of_tenant} per tenant account, {} for all tenants \
+         together and {most} for the cluster, not counting the first certificate of each account.",
         most / 2
     )
 }

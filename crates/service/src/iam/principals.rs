@@ -15,7 +15,7 @@ pub(crate) fn missing_principal(text: &str, policy: &Policy, ctx: &RequestContex
     let (before, _) = text.split_once(missing).unwrap_or_default();
     let start_of_line = before.rsplit('\n').next().unwrap_or_default();
     Some(Malformed {
-        what: format!("unsupported principal {missing:?}, which is not there"),
+        what: format!("unsupported principal {missing:?}, which does not exist"),
         line: 1 + before.matches('\n').count(),
         column: 1 + start_of_line.chars().count(),
         is_principal: true,

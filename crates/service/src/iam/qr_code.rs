@@ -31,7 +31,7 @@ pub(crate) fn png(text: &Plaintext) -> Result<Plaintext, ApiError> {
     };
     let pixels: Vec<u8> = (0..side * side).map(|at| if is_dark(at % side, at / side) { 0 } else { WHITE }).collect();
     encode(side, &pixels).map(Plaintext::new).map_err(|error| {
-        tracing::error!(%error, "a picture cannot be made");
+        tracing::error!(%error, "failed to encode QR code as PNG");
         ErrorCode::InternalService.into()
     })
 }

@@ -33,7 +33,7 @@ const STEPS_PER_STATEMENT: u64 = 64;
 /// XML overhead of a matched statement and of a missing condition key, respectively.
 const STATEMENT_MARKUP_BYTES: usize = 256;
 const KEY_MARKUP_BYTES: usize = 32;
-const TOO_LONG: &str = "The simulation takes too long: ask for fewer results at once, by MaxItems.";
+const TOO_LONG: &str = "The simulation takes too long. Use MaxItems to request fewer results per page.";
 
 use_case! {
     /// Evaluates the policies in the request.
@@ -241,9 +241,9 @@ fn boundary(id: UniqueId, state: &State) -> Option<Named> {
 
 fn entry(input: &ContextEntryInput) -> Result<ContextEntry, ApiError> {
     let (Some(key), Some(kind)) = (&input.context_key_name, &input.context_key_type) else {
-        return Err(invalid("A context entry has a name and a type."));
+        return Err(invalid("A context entry must have a name and a type."));
     };
-    let kind = EntryKind::parse(kind).ok_or_else(|| invalid("The type of a context entry is none."))?;
+    let kind = EntryKind::parse(kind).ok_or_else(|| invalid("The context entry type is not valid."))?;
     Ok(ContextEntry { key: key.clone(), kind, values: input.context_key_values.clone().unwrap_or_default() })
 }
 

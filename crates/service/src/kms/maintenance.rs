@@ -145,7 +145,7 @@ impl Work {
             }
             Ok(_) => Turn::Failed,
             Err(error) => {
-                tracing::warn!(%error, command = kind, "work on keys has to wait");
+                tracing::warn!(%error, command = kind, "key maintenance failed and will be retried");
                 Turn::Failed
             }
         }
@@ -158,10 +158,10 @@ impl Work {
         let Some(job) = state.encryption_key(key).and_then(|key| state.rewrap_job(key)) else { return };
         let RewrapJob { material, secrets, rewrapped, failed, .. } = **job;
         if job.finished.is_some() {
-            tracing::info!(%key, material, secrets, rewrapped, failed, "the data keys of a key are wrapped anew");
+            tracing::info!(%key, material, secrets, rewrapped, failed, "finished rewrapping data keys");
             self.rewraps = None;
         } else if self.rewraps.replace(*key) != Some(*key) {
-            tracing::info!(%key, material, secrets, rewrapped, failed, "wrapping the data keys of a key anew");
+            tracing::info!(%key, material, secrets, rewrapped, failed, "rewrapping data keys");
         }
     }
 }

@@ -87,13 +87,13 @@ fn refusal(refusal: KeyRefusal, key: KeyId, action: Action, ctx: &RequestContext
         KeyRefusal::AliasReserved => {
             ApiError::new(ErrorCode::InvalidAliasName, "Names that begin with alias/aws/ are reserved for AWS use.")
         }
-        KeyRefusal::KeyQuota => limit("The account has as many keys in the region as it may have."),
-        KeyRefusal::AliasQuota => limit("The key has as many aliases as it may have."),
-        KeyRefusal::GrantQuota => limit("The key has as many grants as it may have."),
+        KeyRefusal::KeyQuota => limit("The account has reached its quota of keys in this region."),
+        KeyRefusal::AliasQuota => limit("The key has reached its quota of aliases."),
+        KeyRefusal::GrantQuota => limit("The key has reached its quota of grants."),
         KeyRefusal::TagQuota => ApiError::new(ErrorCode::Tag, "Too many tags"),
         KeyRefusal::PolicyTooLong => limit("The key policy is too long."),
-        KeyRefusal::OnDemandRotationQuota => limit("The key has been rotated on demand as often as it may be."),
-        KeyRefusal::MaterialQuota => limit("The key has as much key material as it may have."),
+        KeyRefusal::OnDemandRotationQuota => limit("The key has reached its quota of on-demand rotations."),
+        KeyRefusal::MaterialQuota => limit("The key has reached its quota of key material versions."),
         KeyRefusal::KeyringTooLong => ErrorCode::InternalService.into(),
     }
 }
@@ -126,9 +126,9 @@ fn material_id(key: KeyId, number: u32) -> String {
     use std::fmt::Write as _;
     let mut id = String::with_capacity(64);
     for byte in key.0 {
-        write!(id, "{byte:02x}").expect("a String takes every text");
+        write!(id, "{byte:02x}").expect("writing to a String cannot fail");
     }
-    write!(id, "{number:032x}").expect("a String takes every text");
+    write!(id, "{number:032x}").expect("writing to a String cannot fail");
     id
 }
 

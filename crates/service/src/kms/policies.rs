@@ -46,7 +46,7 @@ impl Write for PutKeyPolicy {
 /// Rejects a policy that names a deleted user or role by its unique ID, with `MalformedPolicyDocument`.
 pub(super) fn must_be_there(policy: &Policy, ctx: &RequestContext<'_>) -> Result<(), ApiError> {
     let Some(id) = ctx.state().gone_principal(policy) else { return Ok(()) };
-    let text = format!("Policy contains a statement with one or more invalid principals. What is wrong: {id} is gone.");
+    let text = format!("Policy contains a statement with one or more invalid principals. {id} no longer exists.");
     Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text))
 }
 

@@ -147,7 +147,7 @@ no_resource!(ShredStatusRequest);
 fn parse(input: ShredStatusInput) -> Result<ShredStatusRequest, ApiError> {
     let key = input.key_id.unwrap_or_default();
     let id = key.rsplit_once(":key/").map_or(key.as_str(), |(_, id)| id);
-    let key = key_id(id).ok_or_else(|| ApiError::validation("The key must be named by its id or its ARN."))?;
+    let key = key_id(id).ok_or_else(|| ApiError::validation("Specify the key by its ID or ARN."))?;
     Ok(ShredStatusRequest { key })
 }
 
@@ -196,7 +196,7 @@ fn fate(replica: &Replica, key: KeyId) -> Result<KeyFate, ApiError> {
         return Ok(KeyFate::Present { deletion_date: present.deletion_date() });
     }
     let Some(destroyed) = state.destroyed_key(&key) else {
-        let message = format!("Key '{key}' does not exist, and is none of the keys that were destroyed last.");
+        let message = format!("Key '{key}' does not exist and is not among the recently destroyed keys.");
         return Err(ApiError::new(ErrorCode::NotFound, message));
     };
     Ok(KeyFate::Destroyed { at: destroyed.at, index: destroyed.index })

@@ -13,8 +13,8 @@ use types::{ApiError, ErrorCode, Steps};
 
 use super::authorize::Decision;
 
-const TOO_MUCH: &str = "The request takes more work than one request may. Ask for less at once: fewer filters, fewer \
-                        words in them, or simpler policies.";
+const TOO_MUCH: &str =
+    "The request exceeds the work limit for one request. Use fewer filters, fewer words in them, or simpler policies.";
 
 /// One request's budget, and the authorization decisions for the secrets of a batch. All contexts of the request share
 /// it.

@@ -66,8 +66,8 @@ impl RelaxedReads {
 
 fn switched_off(kind: &str, key: &str) -> ApiError {
     let text = format!(
-        "{CONSISTENCY_HEADER}: {kind} reads are switched off on this node. An operator switches them on with {key} in \
-         the section [reads] of its configuration."
+        "{CONSISTENCY_HEADER}: {kind} reads are disabled on this node. An operator can enable them with {key} in \
+         the [reads] section of its configuration."
     );
     ApiError::new(ErrorCode::InvalidRequest, text)
 }

@@ -40,7 +40,9 @@ impl Destinations {
         let network = |text: &String| {
             // A bare address is a single-host network.
             let alone = || text.parse::<IpAddr>().map(IpNet::from);
-            text.parse::<IpNet>().or_else(|_| alone()).map_err(|_| format!("{text:?} is no network: 10.1.0.0/16"))
+            text.parse::<IpNet>()
+                .or_else(|_| alone())
+                .map_err(|_| format!("{text:?} is not a valid network; expected a value such as 10.1.0.0/16"))
         };
         let host = |text: &String| {
             let name = text.strip_prefix("*.").unwrap_or(text);
@@ -48,7 +50,9 @@ impl Destinations {
                 !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
             };
             if name.parse::<IpAddr>().is_ok() || !name.split('.').all(is_label) {
-                return Err(format!("{text:?} is no name of a host: login.example.com, *.example.com"));
+                return Err(format!(
+                    "{text:?} is not a valid host name; expected a value such as login.example.com or *.example.com"
+                ));
             }
             Ok(text.to_ascii_lowercase())
         };

@@ -13,7 +13,7 @@ use types::{ApiError, ErrorCode, limits};
 
 /// The share of one source address. It is large because all clients may be behind one proxy.
 const SOURCE_SHARE_PERCENT: u8 = 90;
-const FULL: &str = "The node holds as many requests as it can. Nothing was changed.";
+const FULL: &str = "The node has too many requests in flight. Nothing was changed. Retry the request.";
 
 /// The memory budget for in-flight requests. Clones share it.
 #[derive(Clone, Debug)]

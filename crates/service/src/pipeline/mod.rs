@@ -49,7 +49,7 @@ pub(crate) use use_case::{Call, DynRead, DynUseCase, DynWrite, Plan, Read, UseCa
 use vault::Vault;
 
 const SEALED: &str = "The node is sealed.";
-const KEEPS_CHANGING: &str = "What the request is about keeps changing. Nothing was changed.";
+const KEEPS_CHANGING: &str = "The request conflicted with concurrent changes. Nothing was changed. Retry it.";
 
 /// The request pipeline: everything between a frontend and the replicated state.
 pub(crate) struct Pipeline<R> {
@@ -567,7 +567,7 @@ pub(crate) fn not_proposed(error: ProposeError) -> ApiError {
 
 /// Returns the error for a failed read barrier.
 pub(crate) fn no_quorum(_: NoQuorum) -> ApiError {
-    let message = "This node has no quorum: it finds no leader that a quorum follows, or cannot catch up with the leader \
-                   in time. Nothing was changed.";
+    let message = "This node has no quorum: it cannot find a leader that has a quorum, or cannot catch up with the leader in \
+         time. Nothing was changed.";
     ApiError::new(ErrorCode::ServiceUnavailable, message)
 }

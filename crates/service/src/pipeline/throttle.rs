@@ -33,7 +33,7 @@ use types::{ApiError, ErrorCode, Principal, limits};
 
 use super::caller::{Caller, Credential};
 
-const BUSY: &str = "The node has as many requests under way as it can. Nothing was changed.";
+const BUSY: &str = "The node has too many requests in flight. Nothing was changed. Retry the request.";
 /// The cost of one request, in units of progress.
 const TURN: u64 = 1 << 20;
 /// Number of lock shards for the buckets.

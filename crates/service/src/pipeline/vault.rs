@@ -67,8 +67,8 @@ impl Unopened {
     pub(crate) fn log(&self, KeyVersion { key, material }: KeyVersion) {
         match self {
             Self::Unusable => {}
-            Self::Material(error) => tracing::error!(?error, %key, material, "key material cannot be opened"),
-            Self::DataKey(error) => tracing::error!(?error, %key, material, "a data key cannot be opened"),
+            Self::Material(error) => tracing::error!(?error, %key, material, "failed to decrypt key material"),
+            Self::DataKey(error) => tracing::error!(?error, %key, material, "failed to unwrap a data key"),
         }
     }
 }
@@ -135,7 +135,7 @@ impl Vault {
             .map(|bytes| SecretValue::new(kind, bytes))
             .map_err(|error| {
                 let KeyVersion { key, material } = wrapped.by;
-                tracing::error!(?error, %key, material, "a value cannot be opened");
+                tracing::error!(?error, %key, material, "failed to decrypt a secret value");
                 cannot_decrypt()
             })
     }
@@ -195,7 +195,7 @@ impl Vault {
         let written_at = 0;
         let open = || IdempotencyKey::open(&self.barrier, &cluster.idempotency_key);
         self.idempotency.get_or_open(&(), written_at, open).map_err(|error| {
-            tracing::error!(%error, "the idempotency key cannot be opened");
+            tracing::error!(%error, "failed to decrypt the idempotency key");
             ErrorCode::InternalService.into()
         })
     }

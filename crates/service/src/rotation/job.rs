@@ -68,10 +68,7 @@ impl<R: Replicated + 'static> Run<R> {
         let published = self.current().await?;
         let Some(secret) = published.state.secret(self.secret) else { return Ok(()) };
         if self.pipeline.replicated.agreed_time().await.is_none_or(|now| now < window.start) {
-            tracing::warn!(
-                secret = self.secret.0,
-                "the clocks of too few nodes agree with this leader's: a rotation waits"
-            );
+            tracing::warn!(secret = self.secret.0, "rotation delayed: too few nodes' clocks agree with the leader's");
             return Err(Interrupted);
         }
         let new = || VersionId::parse(&KeyId(crate::pipeline::request_id::new_uuid()).to_string()).ok();
@@ -161,7 +158,7 @@ impl<R: Replicated + 'static> Run<R> {
             secret = self.secret.0,
             step = job.step.name(),
             will_retry = retry_at.is_some(),
-            "a rotation has failed"
+            "a rotation step failed"
         );
         RotationChange::Failed { step: job.step, reason: reason.into(), retry_at }
     }
@@ -205,7 +202,7 @@ impl<R: Replicated + 'static> Run<R> {
         job: &RotationJob,
     ) -> Result<(), Failure> {
         let Err(failure) = self.invoke(function, store, secret, job, Step::TestSecret).await else { return Ok(()) };
-        tracing::warn!(secret = self.secret.0, "the new value of a rotated secret is not in force, and is set again");
+        tracing::warn!(secret = self.secret.0, "login with a rotated secret's new value failed; setting it again");
         let again = self.invoke(function, store, secret, job, Step::SetSecret).await;
         again.map_err(|error| Failure::new(format_args!("AWSCURRENT is not in force: {failure}; {error}")))?;
         self.invoke(function, store, secret, job, Step::TestSecret).await

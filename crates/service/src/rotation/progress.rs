@@ -17,11 +17,11 @@ use crate::pipeline::authorize::Authorized;
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
-const NOTHING_LEFT: &str = "No rotation of the secret is under way, and none was left unfinished.";
-const ONLY_BUILT_IN: &str = "The rotation has changed the service behind the secret, and only a built-in rotator can change \
-                             it back. Have the rotation retried, or put things right there and remove AWSPENDING.";
-const NO_ROTATOR: &str = "The rotator of the secret is gone, and nobody else can change back what the rotation has changed. \
-                          Create it again, or cancel the rotation and have the secret rotated by another one.";
+const NOTHING_LEFT: &str = "The secret has no rotation that is in progress or was left unfinished.";
+const ONLY_BUILT_IN: &str = "The rotation has already changed the target service, and only a built-in rotator can roll that back. Retry the \
+     rotation, or repair the service manually and remove AWSPENDING.";
+const NO_ROTATOR: &str = "The secret's rotator no longer exists, so the rotation's changes cannot be rolled back. Re-create the rotator, \
+     or cancel the rotation and rotate the secret with a different rotator.";
 
 use_case! {
     /// Reports the progress of a secret's latest rotation.
@@ -161,8 +161,8 @@ fn nothing_left(secret: &Secret, ctx: &RequestContext<'_>) -> ApiError {
     let is_lost = |job: &&Arc<RotationJob>| job.may_be_in_force(secret);
     let lost = ctx.state().rotation_job(secret.uid).filter(is_lost).map(|job| {
         format!(
-            " But the service behind the secret may have the value of version {}: give that one AWSPENDING again, and \
-             the rotation is taken back.",
+            " However, the target service may be using the value of version {}. Attach AWSPENDING to that version \
+             again to roll the rotation back.",
             job.token.as_str()
         )
     });

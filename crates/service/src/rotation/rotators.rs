@@ -203,12 +203,12 @@ pub(crate) async fn try_function<R: Replicated + 'static>(
     let invocation = Invocation { step: Step::TestSecret, secret: secret.arn.clone(), token: current.clone(), timeout };
     match tokio::time::timeout(timeout, function.rotator.invoke(&invocation, &store)).await {
         Ok(answer) => answer.map_err(|failure| failure.message),
-        Err(_) => Err(format!("it has not answered in {timeout:?}")),
+        Err(_) => Err(format!("it did not respond within {timeout:?}")),
     }
 }
 
 fn account(id: Option<String>) -> Result<Option<AccountId>, ApiError> {
-    id.map(|id| id.parse().map_err(|_| ApiError::validation("The id of an account has 12 digits."))).transpose()
+    id.map(|id| id.parse().map_err(|_| ApiError::validation("An account ID must have 12 digits."))).transpose()
 }
 
 /// Resolves the target account in the caller's region. Only the first account can target other accounts.
@@ -216,7 +216,7 @@ fn namespace_of(account: Option<AccountId>, ctx: &RequestContext<'_>) -> Result<
     let Namespace { account: own, region } = ctx.namespace.clone();
     let account = account.unwrap_or(own);
     let is_seen = account == own || ctx.state().is_first_account(own) && ctx.state().is_open(account);
-    let none = || ApiError::new(ErrorCode::ResourceNotFound, format!("There is no account {account}."));
+    let none = || ApiError::new(ErrorCode::ResourceNotFound, format!("The account {account} does not exist."));
     is_seen.then_some(Namespace { account, region }).ok_or_else(none)
 }
 
@@ -294,7 +294,7 @@ fn checked(name: Option<String>) -> Result<Arc<str>, ApiError> {
     }
     let most = limits::ROTATOR_NAME_CHARS;
     Err(ApiError::validation(format_args!(
-        "The name of a rotator has 1 to {most} letters, digits, hyphens and underscores."
+        "A rotator name must consist of 1 to {most} letters, digits, hyphens and underscores."
     )))
 }
 
@@ -304,7 +304,7 @@ fn arn_of(namespace: &Namespace, name: &str) -> String {
 }
 
 fn no_such_rotator(name: &str) -> ApiError {
-    ApiError::new(ErrorCode::ResourceNotFound, format!("There is no rotator {name} that can be used."))
+    ApiError::new(ErrorCode::ResourceNotFound, format!("The rotator {name} does not exist or cannot be used."))
 }
 
 /// Formats a library error as a sentence for an API response.

@@ -154,7 +154,7 @@ impl<R: Replicated + 'static> SecretStore<R> {
     }
 
     fn may_change(&self) -> Result<u64, Failure> {
-        self.term.ok_or_else(|| Failure::new("a trial changes nothing"))
+        self.term.ok_or_else(|| Failure::new("a rotator test cannot make changes"))
     }
 }
 

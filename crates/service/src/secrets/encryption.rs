@@ -19,7 +19,7 @@ use crate::pipeline::vault::{SealingKeys, SecretValue, VersionOf, Wrapped, canno
 
 /// The version ID in the encryption context of a request that only tests access to a key.
 const VALIDATION: &str = "RequestToValidateKeyAccess";
-const KEY_IS_GONE: &str = "The encryption key of that value was destroyed, and no backup brings it back.";
+const KEY_IS_GONE: &str = "The encryption key for that value was destroyed and cannot be recovered from a backup.";
 
 /// Encrypts a new version's value, provided that the caller may generate data keys under the secret's key. Access to
 /// the replicas' keys was checked when the replicas were created.

@@ -85,7 +85,7 @@ impl Touches {
         while let Some(proposal) = self.proposal() {
             let receipt = (self.propose)(proposal, Instant::now() + limits::TOUCH_WAIT).await;
             if !matches!(receipt, Ok(Receipt { outcome: Ok(Applied::Touched), .. })) {
-                tracing::debug!(?receipt, "reads may have no LastAccessedDate");
+                tracing::debug!(?receipt, "failed to update LastAccessedDate");
             }
             let mut rounds = self.lock();
             rounds.under_way = rounds.next.take();

@@ -52,8 +52,8 @@ pub(super) fn with_remedy(refusal: ApiError, target: &SecretTarget, ctx: &Reques
     let from = Timestamp::from_second(from.as_second().saturating_add(1)).unwrap_or(from);
     let quota = Quota::VersionsPerSecret;
     let message = format!(
-        "{} The next version is accepted from {from} on. To keep more versions, an operator can raise the quota: conclave \
-         cluster set-quota {} NUMBER (up to {}).",
+        "{} The next version is accepted starting at {from}. To keep more versions, an operator can raise the \
+         quota: conclave cluster set-quota {} NUMBER (up to {}).",
         refusal.message,
         quota.name(),
         quota.bounds().end()

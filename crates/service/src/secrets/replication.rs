@@ -31,10 +31,12 @@ use crate::pipeline::vault::{Vault, Wrapped, cannot_decrypt};
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
 const TOO_MANY_WRAPS: &str =
-    "The secret has too many versions to be replicated to so many regions at once. Name fewer.";
-const NO_KEY_TO_STAND_ALONE: &str = "The replica has values that its own KMS key has not encrypted yet, and the key can't be used now. Enable it first.";
-const NO_VALUES_TO_STAND_ALONE: &str = "The replica has values that its own KMS key has not encrypted yet, and the KMS key of the primary secret can't decrypt them now. Enable it first.";
-const NO_CROSS_ACCOUNT: &str = "Replication to other accounts is not available here.";
+    "The secret has too many versions to replicate to this many regions in one request. Specify fewer regions.";
+const NO_KEY_TO_STAND_ALONE: &str = "The replica has values that are not yet encrypted with its own KMS key, and that key can't be used. Enable the \
+     key first.";
+const NO_VALUES_TO_STAND_ALONE: &str = "The replica has values that are not yet encrypted with its own KMS key, and the primary secret's KMS key can't \
+     decrypt them. Enable that key first.";
+const NO_CROSS_ACCOUNT: &str = "Cross-account replication is not supported.";
 
 use_case! {
     ReplicateSecretToRegions(ReplicateSecretToRegionsInput => ReplicateSecretToRegionsRequest) -> ReplicationOutput

@@ -19,11 +19,11 @@ use crate::pipeline::authorize::{Action, Authorized, authorize, locks_out};
 use crate::pipeline::macros::use_case;
 use crate::pipeline::{Plan, Read, RequestContext, Write};
 
-const ONE_POLICY: &str = "A secret has one policy, whose name is default. The PolicyName must be default.";
+const ONE_POLICY: &str = "A secret has only one policy. PolicyName must be default.";
 const NO_SUCH_POLICY: &str = "Secrets Manager can't find the specified resource policy.";
 const NO_SUCH_PAGE: &str = "The pagination token is no longer valid.";
 const PUBLIC: &str = "You can not attach a resource policy that grants Public access to your secret.";
-const LOCKS_OUT: &str = "The resource policy would lock you out: you could not change it again.";
+const LOCKS_OUT: &str = "The resource policy would lock you out: you would not be able to change it again.";
 const PUBLIC_ACCESS: PolicyFinding = PolicyFinding { check_name: "BlockPublicPolicyCheck", error_message: PUBLIC };
 const LOCK_OUT: PolicyFinding = PolicyFinding { check_name: "LOCK_OUT", error_message: LOCKS_OUT };
 
@@ -42,7 +42,7 @@ impl Write for PutResourcePolicy {
             return Err(ApiError::new(ErrorCode::PublicPolicy, PUBLIC));
         }
         if let Some(id) = ctx.state().gone_principal(&read.policy) {
-            let text = format!("This resource policy contains an unsupported principal: {id} is gone.");
+            let text = format!("This resource policy contains an unsupported principal: {id} no longer exists.");
             return Err(ApiError::new(ErrorCode::MalformedPolicyDocument, text));
         }
         if locks_out(ctx, &request.secret, &read.policy) {

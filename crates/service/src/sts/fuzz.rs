@@ -22,7 +22,7 @@ const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 /// # Panics
 /// If an invariant is violated.
 pub fn web_identity(text: &[u8]) {
-    static SIGNERS: LazyLock<Keys> = LazyLock::new(|| Keys::parse(KEYS).expect("the keys of the corpus"));
+    static SIGNERS: LazyLock<Keys> = LazyLock::new(|| Keys::parse(KEYS).expect("the corpus JWKS is valid"));
     let keys = Keys::parse(text);
     for keys in [Some(&*SIGNERS), keys.as_ref().ok()].into_iter().flatten() {
         let verified = Token::parse(text).and_then(|token| token.verify(keys, &["sts.amazonaws.com".into()], NOW));
@@ -44,11 +44,11 @@ pub fn web_identity(text: &[u8]) {
 pub fn session(bytes: &[u8]) {
     static BARRIER: LazyLock<Barrier> = LazyLock::new(|| Barrier::ephemeral(ClusterId([1; 16])));
     if let Ok(token) = str::from_utf8(bytes) {
-        assert!(Session::open(&BARRIER, None, token).is_none(), "nobody else can seal one");
+        assert!(Session::open(&BARRIER, None, token).is_none(), "session tokens cannot be forged");
     }
     let sealed = BARRIER.seal(SealedKind::SessionToken, b"", bytes);
     if let Some(session) = Session::open(&BARRIER, None, &format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed))) {
-        assert_eq!(*session.encode(), bytes, "one session has one token");
+        assert_eq!(*session.encode(), bytes, "the claims encoding is canonical");
     }
 }
 

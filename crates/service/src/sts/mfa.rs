@@ -21,8 +21,8 @@ const SOUGHT: i64 = 20;
 const WRONG_CODE: &str = "MultiFactorAuthentication failed with invalid MFA one time pass code. ";
 const WRONG_DEVICE: &str = "MultiFactorAuthentication failed, unable to validate MFA code.  Please verify your MFA \
                             serial number is valid and associated with this user.";
-const RESTS: &str = "MultiFactorAuthentication failed: the device has shown too many wrong codes and takes none for a \
-                     while.";
+const RESTS: &str =
+    "MultiFactorAuthentication failed: the device is temporarily locked after too many wrong codes. Try again later.";
 
 pub(crate) fn draw_seed() -> Plaintext {
     Plaintext::copy_from(&*Zeroizing::new(key_service::random::<SEED_BYTES>()))
@@ -60,7 +60,7 @@ impl Codes {
     /// Decrypts a device's seed. Fails with InternalService if that is impossible.
     pub(crate) fn of(device: &MfaDevice, barrier: &Barrier) -> Result<Self, ApiError> {
         let seed = barrier.open(SealedKind::MfaSeed, device.serial.as_bytes(), &device.seed).map_err(|error| {
-            tracing::error!(%error, device = device.uid, "the seed of an MFA device cannot be opened");
+            tracing::error!(%error, device = device.uid, "failed to decrypt MFA device seed");
             ErrorCode::InternalService
         })?;
         Self::new(&seed)

@@ -27,7 +27,8 @@ const TOO_LONG: &str = "The requested DurationSeconds exceeds the MaxSessionDura
 const TOO_LONG_IN_CHAIN: &str =
     "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining";
 const TOO_LONG_FOR_ROOT: &str = "The requested DurationSeconds exceeds the 1 hour session limit for root accounts.";
-const OTHER_SOURCE: &str = "The source identity of a session cannot be changed by the sessions that it begins.";
+const OTHER_SOURCE: &str =
+    "The source identity is already set for this session and cannot be changed by role chaining.";
 const TAG_IS_FIXED: &str = "One of the specified transitive tag keys can't be set because it conflicts with a transitive tag key from the calling session.";
 
 use_case! {

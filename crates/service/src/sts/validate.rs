@@ -164,7 +164,7 @@ pub(crate) fn get_access_key_info(
 
 /// Builds the GetAccessKeyInfo error for a key that is not in the caller's account.
 pub(crate) fn no_such_access_key() -> ApiError {
-    ApiError::new(ErrorCode::Validation, "The access key is none of the account.")
+    ApiError::new(ErrorCode::Validation, "The access key does not belong to this account.")
 }
 
 pub(crate) fn get_session_token(input: GetSessionTokenInput, _: &Namespace) -> Result<SessionTokenRequest, ApiError> {
@@ -226,7 +226,7 @@ pub(crate) fn assume_role_with_web_identity(
         return Err(ApiError::new(ErrorCode::Validation, "Request ARN is invalid"));
     }
     if input.provider_id.is_some() {
-        let text = "ProviderId is for tokens of OAuth 2.0, which are not supported: leave it out.";
+        let text = "ProviderId is only for OAuth 2.0 access tokens, which are not supported. Omit it.";
         return Err(ApiError::new(ErrorCode::Validation, text));
     }
     Ok(WebIdentityRequest {

@@ -80,7 +80,10 @@ impl Stored for TrailAnchors {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.anchors.iter().all(|anchor| anchor.at <= state.time), "is of the future")?;
-        ensure(self.anchors.is_sorted_by(|one, next| one.sequence < next.sequence), "goes back")
+        ensure(self.anchors.iter().all(|anchor| anchor.at <= state.time), "has a timestamp in the future")?;
+        ensure(
+            self.anchors.is_sorted_by(|one, next| one.sequence < next.sequence),
+            "has sequence numbers that do not increase",
+        )
     }
 }

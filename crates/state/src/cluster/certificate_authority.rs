@@ -212,6 +212,6 @@ impl Stored for Authority {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.number > 0 && self.since <= state.time, "has no number, or is of the future")
+        ensure(self.number > 0 && self.since <= state.time, "has number 0 or a timestamp in the future")
     }
 }

@@ -192,6 +192,6 @@ impl Stored for ClientAuthorities {
     }
 
     fn check(&self, _: &State) -> Check {
-        ensure(!(self.trusted.is_empty() && self.refused.is_empty()), "names none")
+        ensure(!(self.trusted.is_empty() && self.refused.is_empty()), "lists no CAs")
     }
 }

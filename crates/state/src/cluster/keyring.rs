@@ -222,6 +222,6 @@ impl Stored for Keyring {
     fn key(&self) {}
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.revision > 0 && self.at <= state.time, "has no revision, or is of the future")
+        ensure(self.revision > 0 && self.at <= state.time, "has revision 0 or a timestamp in the future")
     }
 }

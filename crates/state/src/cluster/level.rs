@@ -113,13 +113,16 @@ impl UnknownLevel {
         let Self { level, known } = self;
         let (first, last) = (own.of(level), own.of(Level(level.0.saturating_add(LATER_RELEASES))));
         let this = own.of(known.newest);
-        let refusal =
-            format!("this data has level {level}: conclave {first} to {last}. This is {this}. Nothing was changed");
+        let refusal = format!(
+            "this data has level {level}: conclave {first} to {last} can read that cluster version, but this \
+                 binary is {this}. Nothing was changed"
+        );
         if level > known.newest {
             return refusal;
         }
         format!(
-            "{refusal}. Put conclave {last} back, and raise the level with `conclave cluster upgrade finalize` first"
+            "{refusal}. Reinstall conclave {last} and raise the level with `conclave cluster upgrade finalize` \
+             before upgrading"
         )
     }
 }
@@ -297,7 +300,7 @@ impl Stored for Upgrade {
     fn key(&self) {}
 
     fn check(&self, _: &State) -> Check {
-        ensure(self.level > Level::FIRST, "is of the first level, which has no record")
+        ensure(self.level > Level::FIRST, "is for the first level, which has no level record")
     }
 }
 

@@ -65,27 +65,27 @@ macro_rules! quotas {
 // needs. The names, values and order affect the results of `apply` and the stored records: append new quotas at the
 // end, and never change existing ones.
 quotas! {
-    #[doc = " Secrets and replicas of an account in a region, those that are scheduled for deletion too (AWS: 500,000)."]
+    #[doc = " Secrets and replicas per account and region, including those scheduled for deletion (AWS: 500,000)."]
     SecretsPerRegion = "secrets-per-region": limits::SECRETS_PER_REGION, 1..=10_000_000;
-    #[doc = " Versions of a secret, labelled or not (AWS: about 100)."]
+    #[doc = " Versions per secret, with or without staging labels (AWS: about 100)."]
     VersionsPerSecret = "versions-per-secret": limits::VERSIONS_PER_SECRET, 10..=1_000;
-    #[doc = " Staging labels of its own on all the versions of a secret (AWS: 20)."]
+    #[doc = " Custom staging labels across all versions of a secret (AWS: 20)."]
     LabelsPerSecret = "labels-per-secret": limits::STAGING_LABELS_PER_SECRET, 3..=100;
-    #[doc = " Tags of a secret (AWS: 50)."]
+    #[doc = " Tags per secret (AWS: 50)."]
     TagsPerSecret = "tags-per-secret": limits::TAGS_PER_SECRET, 0..=limits::TAGS_PER_REQUEST;
-    #[doc = " Regions that a secret is replicated to (AWS: no number is known)."]
+    #[doc = " Replica regions per secret (AWS: no known limit)."]
     ReplicasPerSecret = "replicas-per-secret": limits::REPLICAS_PER_SECRET, 0..=limits::REGIONS_PER_REQUEST;
-    #[doc = " Customer keys of an account in a region (AWS: 100,000)."]
+    #[doc = " Customer managed keys per account and region (AWS: 100,000)."]
     KeysPerRegion = "keys-per-region": limits::KEYS_PER_REGION, 1..=1_000_000;
-    #[doc = " Aliases of a key (AWS: 50)."]
+    #[doc = " Aliases per key (AWS: 50)."]
     AliasesPerKey = "aliases-per-key": limits::ALIASES_PER_KEY, 0..=200;
-    #[doc = " Grants of a key (AWS: 50,000)."]
+    #[doc = " Grants per key (AWS: 50,000)."]
     GrantsPerKey = "grants-per-key": limits::GRANTS_PER_KEY, 0..=100_000;
-    #[doc = " Tags of a key (AWS: 50)."]
+    #[doc = " Tags per key (AWS: 50)."]
     TagsPerKey = "tags-per-key": limits::TAGS_PER_KEY, 0..=limits::TAGS_PER_REQUEST;
-    #[doc = " Rotations of a key on demand, in all its life (AWS: 25)."]
+    #[doc = " On-demand rotations over the lifetime of a key (AWS: 25)."]
     OnDemandRotationsPerKey = "on-demand-rotations-per-key": limits::ON_DEMAND_ROTATIONS, 0..=500;
-    #[doc = " Bytes of a key's policy (AWS: 32,768)."]
+    #[doc = " Key policy size in bytes (AWS: 32,768)."]
     KeyPolicyBytes = "key-policy-bytes": limits::KEY_POLICY_BYTES, 1_024..=limits::KEY_POLICY_BYTES;
 }
 
@@ -142,7 +142,7 @@ impl Stored for Quotas {
     fn key(&self) {}
 
     fn check(&self, _: &State) -> Check {
-        ensure(!self.set.is_empty(), "sets none")
+        ensure(!self.set.is_empty(), "contains no quotas")
     }
 }
 

@@ -97,8 +97,8 @@ impl Stored for AccessKey {
             Owner::Root(account) => state.has_account(*account),
             Owner::User(user) => state.user(user).is_some(),
         };
-        ensure(is_owned, "is of nobody")?;
-        ensure(self.created <= state.time, "is of the future")
+        ensure(is_owned, "has an owner that does not exist")?;
+        ensure(self.created <= state.time, "has a timestamp in the future")
     }
 }
 
@@ -115,6 +115,6 @@ impl Stored for LastUse {
 
     fn check(&self, state: &State) -> Check {
         let is_known = state.access_key(&self.key).is_some_and(|key| key.uid == self.uid);
-        ensure(is_known && self.at <= state.time, "is of no access key, or of the future")
+        ensure(is_known && self.at <= state.time, "refers to a missing access key or has a timestamp in the future")
     }
 }

@@ -288,7 +288,7 @@ impl Stored for Account {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(!state.is_first_account(self.id), "is the first one")?;
-        ensure(self.created <= state.time, "is of the future")
+        ensure(!state.is_first_account(self.id), "has the ID of the first account")?;
+        ensure(self.created <= state.time, "has a creation time in the future")
     }
 }

@@ -95,7 +95,7 @@ impl Stored for Binding {
             Holder::User(user) => state.user(user).is_some(),
             Holder::Role { role, .. } => state.role(role).is_some(),
         };
-        ensure(is_held, "authenticates nobody")?;
-        ensure(self.created <= state.time, "is of the future")
+        ensure(is_held, "is bound to a principal that does not exist")?;
+        ensure(self.created <= state.time, "has a timestamp in the future")
     }
 }

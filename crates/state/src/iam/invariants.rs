@@ -23,26 +23,26 @@ impl State {
     pub(crate) fn invariant_identities_are_found(&self) -> Checked {
         let identities = &self.identities;
         let of_user = || RecordKey::single(RecordKind::User);
-        require(identities.index == IdentityIndex::of(self), of_user, "is not what the index of identities says")?;
+        require(identities.index == IdentityIndex::of(self), of_user, "does not match the identity index")?;
         let named: usize = identities.index.names.values().map(|names| names.len()).sum();
         let records =
             identities.users.len() + identities.groups.len() + identities.roles.len() + identities.policies.len();
-        require(named == records, of_user, "or another identity has the name of a third")
+        require(named == records, of_user, "or another identity has a duplicate name")
     }
 
     /// Checks the invariants that are common to all identities.
     pub(super) fn check_identity(&self, id: UniqueId, kind: IdentityKind, created: Timestamp) -> Check {
-        ensure(id.kind() == kind, "has the id of another kind")?;
-        ensure(created <= self.time, "is of the future")
+        ensure(id.kind() == kind, "has an ID of the wrong kind")?;
+        ensure(created <= self.time, "has a timestamp in the future")
     }
 
     pub(super) fn check_permissions(&self, permissions: &Permissions, boundary: Option<PolicyRef>) -> Check {
         let is_sorted = permissions.inline.is_sorted_by(|one, next| one.name < next.name);
-        ensure(is_sorted, "has inline policies that are not sorted or not unique")?;
+        ensure(is_sorted, "has unsorted or duplicate inline policies")?;
         let mut attached = permissions.attached.clone();
         attached.sort_unstable();
         ensure(attached.is_sorted_by(|one, next| one < next), "has a policy attached twice")?;
         let are_there = attached.into_iter().chain(boundary).all(|policy| self.has_managed_policy(policy));
-        ensure(are_there, "has a policy that is not there")
+        ensure(are_there, "refers to a policy that does not exist")
     }
 }

@@ -19,19 +19,18 @@ macro_rules! reads {
     ($($what:literal, $record:ident, $map:ident, $kind:ident, $name:ident => $one:ident, $named:ident, $all:ident;)+) => {
         impl State {
             $(
-                #[doc = concat!("The ", $what, " of that id.")]
+                #[doc = concat!("The ", $what, " with this ID, if any.")]
                 pub fn $one(&self, id: &UniqueId) -> Option<&Arc<$record>> {
                     self.identities.$map.get(id)
                 }
 
-                #[doc = concat!("The ", $what, " of exactly that name.")]
+                #[doc = concat!("The ", $what, " with exactly this name, if any.")]
                 pub fn $named(&self, account: AccountId, name: &$name) -> Option<&Arc<$record>> {
                     let id = self.named(account, IdentityKind::$kind, &name.folded())?;
                     self.$one(id).filter(|found| found.name == *name)
                 }
 
-                #[doc = concat!("Each ", $what, " of an account behind a name in lower case, in the order of names \
-                                 without regard to case.")]
+                #[doc = concat!("Returns each ", $what, " of an account in case-insensitive name order, starting after the lower-case name `after`.")]
                 pub fn $all<'a>(
                     &'a self,
                     account: AccountId,

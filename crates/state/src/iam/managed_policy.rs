@@ -120,12 +120,12 @@ impl Stored for ManagedPolicy {
 
     fn check(&self, state: &State) -> Check {
         state.check_identity(self.id, IdentityKind::Policy, self.created)?;
-        ensure(self.default_version().is_some(), "has no version in force")?;
+        ensure(self.default_version().is_some(), "has no default version")?;
         let is_sorted = self.versions.is_sorted_by(|one, next| one.number < next.number);
         let is_below = self.versions.last().is_some_and(|last| last.number < self.next_version);
         ensure(is_sorted && is_below, "has versions out of order")?;
         let is_dated = self.created <= self.updated && self.updated <= state.time;
-        ensure(is_dated, "has dates that contradict each other")?;
-        ensure(tags::are_unique(&self.tags), "has a tag twice")
+        ensure(is_dated, "has inconsistent timestamps")?;
+        ensure(tags::are_unique(&self.tags), "has duplicate tag keys")
     }
 }

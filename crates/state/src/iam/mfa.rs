@@ -220,8 +220,8 @@ impl Stored for MfaDevice {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.created <= state.time, "is of the future")?;
+        ensure(self.created <= state.time, "has a timestamp in the future")?;
         let is_owned = |enabled: EnabledFor| state.user(&enabled.user).is_some_and(|user| user.account == self.account);
-        ensure(self.enabled.is_none_or(is_owned), "is of nobody in its account")
+        ensure(self.enabled.is_none_or(is_owned), "is enabled for a user that does not exist in its account")
     }
 }

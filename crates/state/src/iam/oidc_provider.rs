@@ -146,6 +146,6 @@ impl Stored for OidcProvider {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.created <= state.time, "is of the future")
+        ensure(self.created <= state.time, "has a timestamp in the future")
     }
 }

@@ -102,7 +102,7 @@ const DENY_TRUST: &str = r#"{"Statement": {"Effect": "Deny", "Principal": "*", "
 fn deny_everything(kind: Kind) -> Arc<Policy> {
     static POLICIES: LazyLock<[Arc<Policy>; 3]> = LazyLock::new(|| {
         let kinds = [(DENY_IDENTITY, Kind::Identity), (DENY_RESOURCE, Kind::Resource), (DENY_TRUST, Kind::Trust)];
-        #[allow(clippy::expect_used, reason = "a test reads all three")]
+        #[allow(clippy::expect_used, reason = "a test parses all three policies")]
         kinds.map(|(text, kind)| Arc::new(Policy::parse(text, kind).expect("a constant policy is well-formed")))
     });
     let [identity, resource, trust] = &*POLICIES;

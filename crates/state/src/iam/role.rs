@@ -78,6 +78,6 @@ impl Stored for Role {
     fn check(&self, state: &State) -> Check {
         state.check_identity(self.id, IdentityKind::Role, self.created)?;
         state.check_permissions(&self.permissions, self.boundary)?;
-        ensure(tags::are_unique(&self.tags), "has a tag twice")
+        ensure(tags::are_unique(&self.tags), "has duplicate tag keys")
     }
 }

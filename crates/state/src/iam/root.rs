@@ -29,6 +29,6 @@ impl Stored for Cluster {
 
     fn check(&self, state: &State) -> Check {
         let default = state.keys.by_id.get(&self.default_key);
-        ensure(default.is_some_and(|key| key.account == self.account), "names a default key that is missing")
+        ensure(default.is_some_and(|key| key.account == self.account), "refers to a default key that does not exist")
     }
 }

@@ -104,7 +104,7 @@ impl EndSession {
     /// [`State::sign_out_list`].
     pub fn create_list() -> Self {
         Self {
-            account: AccountId::from_number(LIST_MARKER_ACCOUNT).expect("twelve digits are an account ID"),
+            account: AccountId::from_number(LIST_MARKER_ACCOUNT).expect("the marker account is a valid account ID"),
             id: list_marker_id(),
             until: LIST_MARKER_UNTIL,
             not_after: Timestamp::ZERO,
@@ -114,7 +114,7 @@ impl EndSession {
 }
 
 fn list_marker_id() -> AccessKeyId {
-    AccessKeyId::parse(LIST_MARKER_ID).expect("letters are a key ID")
+    AccessKeyId::parse(LIST_MARKER_ID).expect("the marker ID is a valid access key ID")
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -65,8 +65,8 @@ impl Stored for User {
     fn check(&self, state: &State) -> Check {
         state.check_identity(self.id, IdentityKind::User, self.created)?;
         state.check_permissions(&self.permissions, self.boundary)?;
-        ensure(self.groups.is_sorted_by(|one, next| one < next), "is in groups that are not sorted or not unique")?;
-        ensure(self.groups.iter().all(|group| state.group(group).is_some()), "is in a group that is not there")?;
-        ensure(tags::are_unique(&self.tags), "has a tag twice")
+        ensure(self.groups.is_sorted_by(|one, next| one < next), "has unsorted or duplicate groups")?;
+        ensure(self.groups.iter().all(|group| state.group(group).is_some()), "is in a group that does not exist")?;
+        ensure(tags::are_unique(&self.tags), "has duplicate tag keys")
     }
 }

@@ -262,8 +262,8 @@ impl Stored for Alias {
 
     fn check(&self, state: &State) -> Check {
         let is_named = state.keys.by_id.get(&self.key).is_some_and(|key| key.is_found_in(&self.namespace));
-        ensure(is_named, "names no key")?;
+        ensure(is_named, "refers to a key that does not exist")?;
         let is_in_order = self.created <= self.updated && self.updated <= state.time;
-        ensure(is_in_order, "has dates that contradict each other")
+        ensure(is_in_order, "has inconsistent timestamps")
     }
 }

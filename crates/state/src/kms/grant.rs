@@ -428,7 +428,7 @@ impl State {
                 }
                 (None, None) => {
                     let key = RecordKey::numbered(RecordKind::Grant, grant.uid);
-                    return Err(BrokenInvariant { key, why: "is of no key" });
+                    return Err(BrokenInvariant { key, why: "refers to a key that does not exist" });
                 }
             };
             self.keys.grants.enter(grant, &place);
@@ -451,10 +451,10 @@ impl Stored for Grant {
 
     fn check(&self, state: &State) -> Check {
         let is_left = state.keys.left_grants.contains(&self.key) && state.destroyed_key(&self.key).is_some();
-        ensure(state.keys.by_id.contains_key(&self.key) != is_left, "is of no key")?;
+        ensure(state.keys.by_id.contains_key(&self.key) != is_left, "refers to a key that does not exist")?;
         let is_sorted = self.terms.operations.is_sorted_by(|one, next| one < next);
-        ensure(is_sorted, "has permissions that are not sorted or not unique")?;
-        ensure(self.created <= state.time, "is of the future")
+        ensure(is_sorted, "has unsorted or duplicate operations")?;
+        ensure(self.created <= state.time, "has a timestamp in the future")
     }
 }
 

@@ -10,10 +10,10 @@ impl State {
     pub(crate) fn invariant_keys_are_found(&self) -> Result<(), BrokenInvariant> {
         let holds = |holds, kind, why| require(holds, || RecordKey::single(kind), why);
         let is_indexed = self.keys.index == KeyIndex::of_keys(self.keys.by_id.values());
-        holds(is_indexed, RecordKind::EncryptionKey, "is not what the index of keys says")?;
-        holds(self.keys.aliases.are_found(), RecordKind::Alias, "is not what the index of aliases says")?;
+        holds(is_indexed, RecordKind::EncryptionKey, "does not match the key index")?;
+        holds(self.keys.aliases.are_found(), RecordKind::Alias, "does not match the alias index")?;
         let are_left = self.keys.left_grants.iter().all(|key| self.keys.grants.count_of(key) > 0);
-        holds(are_left && self.keys.grants.are_found(), RecordKind::Grant, "is not what the index of grants says")?;
-        holds(self.keys.destroyed.are_found(), RecordKind::DestroyedKey, "is not found by its key")
+        holds(are_left && self.keys.grants.are_found(), RecordKind::Grant, "does not match the grant index")?;
+        holds(self.keys.destroyed.are_found(), RecordKind::DestroyedKey, "does not match the index of destroyed keys")
     }
 }

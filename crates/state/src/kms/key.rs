@@ -226,13 +226,13 @@ impl Stored for EncryptionKey {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.rotations.len() < self.material.len(), "has more rotations than material")?;
+        ensure(self.rotations.len() < self.material.len(), "has too many rotations for its key material versions")?;
         let is_sorted = self.rotations.is_sorted_by(|one, next| one.at <= next.at);
         let has_ended = self.rotations.last().is_none_or(|last| last.at <= state.time);
         let is_dated = is_sorted && has_ended && self.created <= state.time;
-        ensure(is_dated, "has dates that contradict each other")?;
+        ensure(is_dated, "has inconsistent timestamps")?;
         let comes_before = |place: usize, tag: &Tag| self.tags.iter().take(place).any(|before| before.key == tag.key);
         let is_unique = !self.tags.iter().enumerate().any(|(place, tag)| comes_before(place, tag));
-        ensure(is_unique, "has a tag twice")
+        ensure(is_unique, "has duplicate tag keys")
     }
 }

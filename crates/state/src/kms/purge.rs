@@ -167,7 +167,7 @@ impl Stored for DestroyedKey {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(!state.keys.by_id.contains_key(&self.id), "is of a key that is there")?;
-        ensure(self.at <= state.time, "is of the future")
+        ensure(!state.keys.by_id.contains_key(&self.id), "is the tombstone of a key that still exists")?;
+        ensure(self.at <= state.time, "has a timestamp in the future")
     }
 }

@@ -219,9 +219,14 @@ impl Stored for RewrapJob {
     }
 
     fn check(&self, state: &State) -> Check {
-        let key = state.keys.by_id.get(&self.key).filter(|key| key.uid == self.key_uid).ok_or("is of no key")?;
-        ensure(key.newest_material() == self.material, "is to another material than the newest")?;
+        let key = state
+            .keys
+            .by_id
+            .get(&self.key)
+            .filter(|key| key.uid == self.key_uid)
+            .ok_or("refers to a key that does not exist")?;
+        ensure(key.newest_material() == self.material, "does not target the newest key material")?;
         let is_finished = self.finished.is_none_or(|at| self.started <= at && at <= state.time);
-        ensure(is_finished && self.started <= state.time, "has dates that contradict each other")
+        ensure(is_finished && self.started <= state.time, "has inconsistent timestamps")
     }
 }

@@ -212,7 +212,10 @@ impl Stored for Founding {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.epoch > 1, "is of the life that a cluster is started with")?;
-        ensure(self.index <= state.proposals.forgotten_through, "is behind what was forgotten")
+        ensure(self.epoch > 1, "belongs to the first epoch, which has no restore record")?;
+        ensure(
+            self.index <= state.proposals.forgotten_through,
+            "has a log index above the floor of the proposal results",
+        )
     }
 }

@@ -573,7 +573,7 @@ impl State {
             let secret = self.secrets.get(uid).filter(|secret| rotates_by_itself(secret));
             let is_known = secret.is_some_and(|secret| secret.rotation.as_ref() == Some(rotation));
             let key = || RecordKey::numbered(RecordKind::Secret, uid.0);
-            require(is_known, key, "is not rotated as the index says")?;
+            require(is_known, key, "does not match its entry in the rotation index")?;
         }
         Ok(())
     }
@@ -582,7 +582,7 @@ impl State {
     pub(crate) fn invariant_rotation_is_found(&self, secret: &Secret) -> Result<(), BrokenInvariant> {
         let is_found = self.rotations.configured.contains_key(&secret.uid) == rotates_by_itself(secret);
         let key = || RecordKey::numbered(RecordKind::Secret, secret.uid.0);
-        require(is_found, key, "is not found by its rotation")
+        require(is_found, key, "is missing from the rotation index or is indexed by mistake")
     }
 }
 
@@ -634,10 +634,10 @@ impl Stored for RotationJob {
     }
 
     fn check(&self, state: &State) -> Check {
-        let secret = state.secrets.get(&self.secret).ok_or("is of no secret")?;
+        let secret = state.secrets.get(&self.secret).ok_or("refers to a missing secret")?;
         let holds = |label| secret.holder(&label) == Some(&self.token);
         let has_version = holds(StagingLabel::Pending) || holds(StagingLabel::Current);
         let is_whole = !self.is_under_way() || self.task == RotationTask::Test || has_version;
-        ensure(is_whole, "is under way without its version")
+        ensure(is_whole, "is in progress, but its version is neither AWSPENDING nor AWSCURRENT")
     }
 }

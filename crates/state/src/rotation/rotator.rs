@@ -172,6 +172,6 @@ impl Stored for RegisteredRotator {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.created <= state.time, "is of the future")
+        ensure(self.created <= state.time, "has a timestamp in the future")
     }
 }

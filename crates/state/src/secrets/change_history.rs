@@ -183,7 +183,10 @@ impl Stored for History {
     fn key(&self) {}
 
     fn check(&self, state: &State) -> Check {
-        ensure(state.changes.by_index.len() == state.changes.gone.len(), "knows of other removals than there are")
+        ensure(
+            state.changes.by_index.len() == state.changes.gone.len(),
+            "has a tombstone index that does not match the tombstones",
+        )
     }
 }
 
@@ -200,10 +203,10 @@ impl Stored for GoneSecret {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.uid.0 < state.next_uid, "has a number that was never drawn")?;
-        ensure(state.secret(self.uid).is_none(), "is still there")?;
-        ensure(state.history().is_some_and(|history| history.since < self.index), "is older than the history")?;
-        ensure(state.changes.by_index.contains(&(self.index, self.uid)), "is not found by its index")
+        ensure(self.uid.0 < state.next_uid, "has a UID that was never allocated")?;
+        ensure(state.secret(self.uid).is_none(), "is the tombstone of a secret that still exists")?;
+        ensure(state.history().is_some_and(|history| history.since < self.index), "predates the change history")?;
+        ensure(state.changes.by_index.contains(&(self.index, self.uid)), "is missing from the tombstone index")
     }
 }
 

@@ -311,14 +311,14 @@ impl State {
             let key = || RecordKey::numbered(RecordKind::Replica, replica.uid.0);
             self.replicas.links.insert((replica.primary, replica.uid));
             let Some(primary) = self.secrets.get(&replica.primary).cloned() else {
-                return Err(BrokenInvariant { key: key(), why: "is of no secret" });
+                return Err(BrokenInvariant { key: key(), why: "refers to a missing secret" });
             };
             self.note_wraps(replica, &primary);
             if replica.status == ReplicaStatus::InSync {
                 let shown = replica.shown(&primary);
                 let is_free = self.secret_named(&shown.namespace, &shown.name).is_none()
                     && self.secret_by_arn(&shown.arn).is_none();
-                require(is_free, key, "has the name or the ARN of another")?;
+                require(is_free, key, "has the same name or ARN as another secret")?;
                 self.show(shown);
             }
         }
@@ -330,7 +330,7 @@ impl State {
         let mut found = self.replicas.shown.keys().chain(&self.replicas.unwrapped);
         let holds = self.replicas.links.len() == self.replicas.by_uid.len()
             && found.all(|uid| self.replicas.by_uid.contains_key(uid));
-        require(holds, || RecordKey::single(RecordKind::Replica), "is outnumbered by entries of an index")
+        require(holds, || RecordKey::single(RecordKind::Replica), "has stale index entries")
     }
 
     /// Checks that versions have wraps only for regions with an in-sync replica.
@@ -605,21 +605,21 @@ impl Stored for Replica {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(self.uid.0 < state.next_uid, "has a number that was never drawn")?;
-        let primary = state.secrets.get(&self.primary).ok_or("is of no secret")?;
-        ensure(!state.secrets.contains_key(&self.uid), "has the number of a secret")?;
-        ensure(!primary.is_scheduled_for_deletion(), "is of a secret that is scheduled for deletion")?;
-        ensure(self.region != primary.namespace.region, "is in the region of its primary")?;
-        ensure(state.replicas.links.contains(&(primary.uid, self.uid)), "is not found by its primary")?;
+        ensure(self.uid.0 < state.next_uid, "has an ID that was never allocated")?;
+        let primary = state.secrets.get(&self.primary).ok_or("refers to a missing secret")?;
+        ensure(!state.secrets.contains_key(&self.uid), "has the same ID as a secret")?;
+        ensure(!primary.is_scheduled_for_deletion(), "belongs to a secret that is scheduled for deletion")?;
+        ensure(self.region != primary.namespace.region, "is in the same region as its primary")?;
+        ensure(state.replicas.links.contains(&(primary.uid, self.uid)), "is not linked to its primary")?;
         let in_region = state.replicas_of(primary.uid).filter(|other| other.region == self.region).count();
-        ensure(in_region == 1, "is in the region of another replica of its primary")?;
-        ensure(self.created <= state.time, "has dates that contradict each other")?;
+        ensure(in_region == 1, "is in the same region as another replica of its primary")?;
+        ensure(self.created <= state.time, "has a creation time in the future")?;
         let is_sorted = self.versions_accessed.is_sorted_by(|(a, _), (b, _)| a < b);
-        ensure(is_sorted, "has dates that are not sorted or not unique")?;
+        ensure(is_sorted, "has unsorted or duplicate last-accessed entries")?;
         let shown = state.replicas.shown.get(&self.uid).map(AsRef::as_ref);
         let expected = (self.status == ReplicaStatus::InSync).then(|| self.shown(primary));
-        ensure(shown == expected.as_ref(), "is not what its primary is")?;
+        ensure(shown == expected.as_ref(), "does not match its primary")?;
         let is_noted = state.replicas.unwrapped.contains(&self.uid) == self.lacks_wraps(primary);
-        ensure(is_noted, "lacks wraps, and is not known for it, or the other way round")
+        ensure(is_noted, "disagrees with the index of replicas that lack wraps")
     }
 }

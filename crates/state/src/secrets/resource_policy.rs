@@ -142,8 +142,8 @@ impl Stored for ResourcePolicy {
     }
 
     fn check(&self, state: &State) -> Check {
-        ensure(state.secrets.contains_key(&self.secret), "is of no secret")?;
+        ensure(state.secrets.contains_key(&self.secret), "refers to a missing secret")?;
         let says_something = self.document.as_ref().is_none_or(|document| !document.text().is_empty());
-        ensure(says_something, "is an empty text")
+        ensure(says_something, "has an empty policy document")
     }
 }

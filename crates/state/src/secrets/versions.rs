@@ -128,7 +128,7 @@ impl Index<usize> for Versions {
     type Output = VersionEntry;
 
     fn index(&self, at: usize) -> &VersionEntry {
-        self.get(at).expect("there is a version at that place")
+        self.get(at).expect("version index is in bounds")
     }
 }
 

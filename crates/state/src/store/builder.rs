@@ -48,8 +48,12 @@ impl StateBuilder {
     /// [`UnexpectedRecord`] if the record is out of place or contradicts another one.
     pub fn push(&mut self, key: RecordKey, record: Record) -> Result<(), UnexpectedRecord> {
         require(self.last.is_none_or(|last| last < key), key, "is out of order")?;
-        require(self.last.is_some() || key.kind == RecordKind::Counters, key, "stands where the counters belong")?;
-        require(record.is_of(key), key, "is that of another key")?;
+        require(
+            self.last.is_some() || key.kind == RecordKind::Counters,
+            key,
+            "appears where the counters record is expected",
+        )?;
+        require(record.is_of(key), key, "does not match its key")?;
         self.last = Some(key);
         match record {
             Record::Counters(Counters { time, next_uid, forgotten_through }) => {
@@ -59,12 +63,12 @@ impl StateBuilder {
                 Ok(())
             }
             Record::Secret(record) => {
-                require(record.secret.versions.is_empty(), key, "holds versions itself")?;
+                require(record.secret.versions.is_empty(), key, "contains inline versions")?;
                 self.waiting.push_back(record);
                 Ok(())
             }
             Record::Version(version) => self.push_version(key, version),
-            record => require(self.state.load(record), key, "is there a second time"),
+            record => require(self.state.load(record), key, "is a duplicate"),
         }
     }
 
@@ -94,7 +98,7 @@ impl StateBuilder {
         let record = self.waiting.front().filter(|record| record.secret.uid.0 == key.id);
         let expected = record.and_then(|record| record.versions.get(self.versions.len()));
         let Some(VersionPart { last_accessed, .. }) = expected.filter(|part| part.part == key.part).copied() else {
-            return Err(UnexpectedRecord { key, why: "is not a version that its secret names next" });
+            return Err(UnexpectedRecord { key, why: "is not the next version that its secret lists" });
         };
         if self.versions.is_empty() {
             self.versions = Versions::with_capacity(record.map_or(0, |record| record.versions.len()));
@@ -108,7 +112,7 @@ impl StateBuilder {
         let SecretRecord { secret, versions: parts } = record;
         let key = RecordKey::numbered(RecordKind::Secret, secret.uid.0);
         let versions = std::mem::take(&mut self.versions);
-        require(versions.len() == parts.len(), key, "names a version that is missing")?;
+        require(versions.len() == parts.len(), key, "lists a version that is missing")?;
         let mut secret = Secret { versions, ..Arc::unwrap_or_clone(secret) };
         share_version_ids(&mut secret);
         self.indexes.push(&mut secret);

@@ -47,8 +47,8 @@ impl IndexBuilder {
             let indexes = indexes.collect::<Result<_, _>>();
             (indexes, arns.join().unwrap_or_else(|panicked| panic::resume_unwind(panicked)))
         });
-        state.namespaces = indexes.map_err(|uid| broken(uid, "has the name of another"))?;
-        state.arns = arns.map_err(|uid| broken(uid, "has the ARN of another"))?;
+        state.namespaces = indexes.map_err(|uid| broken(uid, "has a duplicate name"))?;
+        state.arns = arns.map_err(|uid| broken(uid, "has a duplicate ARN"))?;
         Ok(())
     }
 }

@@ -11,21 +11,21 @@ use crate::snapshot::SnapshotError;
 /// An error reading or validating a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    #[error("the backup cannot be read")]
+    #[error("cannot read the backup")]
     Read(#[source] io::Error),
-    #[error("the backup is cut short: it ends after {0} bytes")]
+    #[error("the backup is truncated after {0} bytes")]
     Cut(u64),
-    #[error("this is no backup")]
+    #[error("the file is not a backup")]
     NoBackup,
-    #[error("the backup has unknown format version {0}: a newer release can read it")]
+    #[error("the backup has unknown format version {0}: use a newer release to read it")]
     UnknownVersion(u16),
     /// The backup has a level that this release does not support.
     #[error("{0}")]
     Level(UnknownLevel),
     /// A length prefix exceeds the limit for its section.
-    #[error("the backup is damaged: a part of {0} bytes")]
+    #[error("the backup is damaged: a section length of {0} bytes exceeds the limit")]
     TooLarge(u64),
-    #[error("the header of the backup cannot be decoded")]
+    #[error("cannot decode the backup header")]
     Header(#[source] DecodeError),
     #[error("the keyring in the backup is damaged")]
     Keyring(#[source] KeyringFormatError),
@@ -33,20 +33,23 @@ pub enum BackupError {
     #[error("the keyring does not belong to the backup")]
     OtherKeyring,
     /// A replacement keyring lacks a barrier key term from the backup's own keyring.
-    #[error("the cluster has retired barrier term {0}, which the backup needs: it opens with its own keyring alone")]
+    #[error(
+        "the cluster has retired barrier term {0}, which the backup needs: only the backup's own keyring can \
+         decrypt it"
+    )]
     Retired(u32),
     /// The hash or length in the trailer does not match the file.
-    #[error("the backup is damaged: its bytes are not those that its end tells of")]
+    #[error("the backup is damaged: its contents do not match the length and checksum in its trailer")]
     Damaged,
-    #[error("the backup is damaged: there are bytes behind its end")]
+    #[error("the backup is damaged: unexpected data follows its trailer")]
     Trailing,
     /// The header was modified, or the backup was created with a different keyring.
-    #[error("the header of the backup is not authentic")]
+    #[error("the backup header failed authentication")]
     Proof(#[source] OpenError),
     /// An incremental backup was read without its full backup, or with the wrong one.
-    #[error("the backup is an increment, and needs the full backup of its cluster at log index {0}")]
+    #[error("the backup is incremental and needs its cluster's full backup at log index {0}")]
     NeedsFull(u64),
     /// The encrypted contents are incomplete or failed authentication.
-    #[error("the content of the backup is refused")]
+    #[error("the backup contents are invalid")]
     Content(#[from] SnapshotError),
 }

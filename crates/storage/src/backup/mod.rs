@@ -182,7 +182,7 @@ impl Tally {
 
     /// Returns `bytes` with a length prefix, and adds the result to the checksum.
     fn framed(&mut self, bytes: &[u8]) -> Vec<u8> {
-        let length = u32::try_from(bytes.len()).expect("headers and chunks have less than 4 GiB");
+        let length = u32::try_from(bytes.len()).expect("headers and chunks are smaller than 4 GiB");
         let mut piece = Vec::with_capacity(4 + bytes.len());
         piece.extend_from_slice(&length.to_be_bytes());
         piece.extend_from_slice(bytes);

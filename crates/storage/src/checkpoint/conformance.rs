@@ -45,7 +45,7 @@ fn a_new_store_has_no_checkpoint(place: &impl Place) {
 fn a_checkpoint_is_there_after_reopening(place: &impl Place) {
     let mut history = History::new(1);
     let (store, _) = place.open().expect("a new store opens");
-    store.checkpoint(None, &history.run(50), history.head()).expect("a checkpoint is taken");
+    store.checkpoint(None, &history.run(50), history.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(place, &history);
     expect_loaded(place, &history);
@@ -54,11 +54,11 @@ fn a_checkpoint_is_there_after_reopening(place: &impl Place) {
 fn a_rewrite_keeps_the_state(place: &impl Place) {
     let mut history = History::new(9);
     let (store, _) = place.open().expect("a new store opens");
-    store.checkpoint(None, &history.run(50), history.head()).expect("a checkpoint is taken");
-    store.rewrite(&history.state, history.head()).expect("it is written again");
+    store.checkpoint(None, &history.run(50), history.head()).expect("the checkpoint is written");
+    store.rewrite(&history.state, history.head()).expect("the checkpoint is rewritten");
     assert_eq!(store.holdings().from, history.head().last.index);
     let previous = history.state.clone();
-    store.checkpoint(Some(&previous), &history.run(5), history.head()).expect("a checkpoint is taken");
+    store.checkpoint(Some(&previous), &history.run(5), history.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(place, &history);
 }
@@ -69,7 +69,7 @@ fn differences_add_up(place: &impl Place) {
     let mut previous = None;
     for commands in [1, 100, 1, 50, 0, 100] {
         history.run(commands);
-        store.checkpoint(previous.as_ref(), &history.state, history.head()).expect("a checkpoint is taken");
+        store.checkpoint(previous.as_ref(), &history.state, history.head()).expect("the checkpoint is written");
         previous = Some(history.state.clone());
     }
     drop(store);
@@ -82,7 +82,7 @@ fn a_reopened_store_goes_on(place: &impl Place) {
         let (store, loaded) = place.open().expect("the store opens");
         history.run(40);
         let previous = loaded.as_ref().map(|loaded| &loaded.state);
-        store.checkpoint(previous, &history.state, history.head()).expect("a checkpoint is taken");
+        store.checkpoint(previous, &history.state, history.head()).expect("the checkpoint is written");
         drop(store);
         expect_loaded(place, &history);
     }
@@ -92,15 +92,15 @@ fn a_whole_write_leaves_nothing_of_what_was_there(place: &impl Place) {
     let (mut old, mut new) = (History::new(4), History::new(5));
     let (store, _) = place.open().expect("a new store opens");
     let before = old.run(200);
-    store.checkpoint(None, &before, old.head()).expect("a checkpoint is taken");
-    store.checkpoint(Some(&before), &old.run(30), old.head()).expect("a checkpoint is taken");
+    store.checkpoint(None, &before, old.head()).expect("the checkpoint is written");
+    store.checkpoint(Some(&before), &old.run(30), old.head()).expect("the checkpoint is written");
     let installed = new.run(20);
-    store.checkpoint(None, &installed, new.head()).expect("a checkpoint is taken");
+    store.checkpoint(None, &installed, new.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(place, &new);
 
     let (store, _) = place.open().expect("the store opens");
-    store.checkpoint(Some(&installed), &new.run(100), new.head()).expect("a checkpoint is taken");
+    store.checkpoint(Some(&installed), &new.run(100), new.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(place, &new);
 }
@@ -109,9 +109,9 @@ fn an_empty_difference_moves_the_head(place: &impl Place) {
     let mut history = History::new(6);
     let (store, _) = place.open().expect("a new store opens");
     let state = history.run(10);
-    store.checkpoint(None, &state, history.head()).expect("a checkpoint is taken");
+    store.checkpoint(None, &state, history.head()).expect("the checkpoint is written");
     history.index += 1;
-    store.checkpoint(Some(&state), &state, history.head()).expect("a checkpoint is taken");
+    store.checkpoint(Some(&state), &state, history.head()).expect("the checkpoint is written");
     drop(store);
     expect_loaded(place, &history);
 }
@@ -120,7 +120,7 @@ fn expect_loaded(place: &impl Place, history: &History) {
     let (_store, loaded) = place.open().expect("the store opens");
     let loaded = loaded.expect("the store has a checkpoint");
     assert_eq!(loaded.head, history.head());
-    assert!(loaded.state == history.state, "the state that was loaded is not the one that was written");
+    assert!(loaded.state == history.state, "the loaded state differs from the written one");
     assert_eq!(crate::digest(&loaded.state), crate::digest(&history.state));
 }
 
@@ -183,7 +183,7 @@ impl History {
         let mut mixed = self.draws;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        usize::try_from((mixed ^ (mixed >> 31)) % below as u64).expect("it is below a usize")
+        usize::try_from((mixed ^ (mixed >> 31)) % below as u64).expect("the remainder fits in usize")
     }
 
     fn draw_command(&mut self) -> Command {
@@ -232,7 +232,7 @@ impl History {
     }
 
     fn value(&mut self, bytes: usize) -> SealedValue {
-        let fill = u8::try_from(self.draw(256)).expect("it is below 256");
+        let fill = u8::try_from(self.draw(256)).expect("the value is below 256");
         SealedValue {
             kind: ValueKind::String,
             key: KeyId([1; 16]),

@@ -80,7 +80,7 @@ impl Engine {
     }
 
     fn db(&self) -> &sled::Db {
-        self.db.as_ref().expect("the engine is there until it is dropped")
+        self.db.as_ref().expect("the database is present until drop")
     }
 
     fn failed(&self, action: &'static str) -> impl FnOnce(sled::Error) -> StateStoreError {
@@ -135,9 +135,11 @@ impl Drop for Engine {
         let closing = thread::Builder::new().name("state-close".to_owned()).spawn(close);
         match closing.map(|_| end.recv_timeout(CLOSE_TIMEOUT)) {
             Ok(Ok(Ok(()))) => {}
-            Ok(Ok(Err(error))) => tracing::warn!(%error, "state store"),
-            Ok(Err(_)) => tracing::warn!(path = %self.directory.display(), "the storage engine does not end"),
-            Err(error) => tracing::warn!(%error, "state store: no thread to close it"),
+            Ok(Ok(Err(error))) => tracing::warn!(%error, "failed to close the state store"),
+            Ok(Err(_)) => {
+                tracing::warn!(path = %self.directory.display(), "timed out waiting for the storage engine to close")
+            }
+            Err(error) => tracing::warn!(%error, "cannot spawn a thread to close the state store"),
         }
     }
 }

@@ -15,24 +15,24 @@ pub enum StateStoreError {
     Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error("{} is in use by another process", .0.display())]
     Locked(PathBuf),
-    #[error("{} is the state of another cluster", .0.display())]
+    #[error("{} contains the state of another cluster", .0.display())]
     Foreign(PathBuf),
-    #[error("{} is a state store of an unknown format", .0.display())]
+    #[error("the state store in {} has an unknown format", .0.display())]
     UnknownFormat(PathBuf),
     #[error("the storage engine cannot {action} in {}", path.display())]
     Engine { action: &'static str, path: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
     /// The storage engine panicked, as it does on corrupt files.
-    #[error("the storage engine broke down when it was to {action}: {message}")]
+    #[error("the storage engine panicked while trying to {action}: {message}")]
     EnginePanicked { action: &'static str, message: String },
     /// The store's contents differ from what was written.
     #[error("the state store is damaged")]
     Damaged(#[source] Damage),
     /// An incremental checkpoint was computed against a state other than the last checkpoint.
-    #[error("record {0:?} is not in the last checkpoint, although it was compared with it")]
+    #[error("the base state does not match the last checkpoint at record {0:?}")]
     NotPrevious(RecordKey),
-    #[error("record {0:?} comes after a later one")]
+    #[error("record {0:?} is out of key order")]
     OutOfOrder(RecordKey),
-    #[error("an earlier checkpoint failed: the state store takes no more")]
+    #[error("the state store accepts no more checkpoints because an earlier one failed")]
     Failed,
 }
 
@@ -40,27 +40,27 @@ pub enum StateStoreError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
     /// The key that identifies the current checkpoint is missing.
-    #[error("without the head of a checkpoint")]
+    #[error("the checkpoint head is missing")]
     NoHead,
     /// A checkpoint exists, but the marker file that is written before the first checkpoint does not.
-    #[error("a checkpoint without the marker file")]
+    #[error("a checkpoint exists but the marker file is missing")]
     NoMarker,
     /// The engine recovered to a checkpoint older than the last completed one.
-    #[error("checkpoint {found} where {taken} was taken already")]
+    #[error("found checkpoint {found}, but checkpoint {taken} had already been written")]
     WentBack {
         /// The checkpoint recorded in the marker file.
         taken: u64,
         /// The checkpoint found in the engine.
         found: u64,
     },
-    #[error("the head of the checkpoint cannot be opened")]
+    #[error("cannot decrypt the checkpoint head")]
     OpenHead(#[source] OpenError),
     /// The head is authentic but has an unknown format.
-    #[error("the head of the checkpoint cannot be decoded")]
+    #[error("cannot decode the checkpoint head")]
     DecodeHead(#[source] DecodeError),
-    #[error("a key of {0} bytes that is no pack's")]
+    #[error("found a {0}-byte key that is not a pack key")]
     StrayKey(usize),
-    #[error("the pack of checkpoint {checkpoint} that begins with record {first:?} cannot be opened")]
+    #[error("cannot decrypt the pack of checkpoint {checkpoint} that starts at record {first:?}")]
     OpenPack {
         checkpoint: u64,
         /// Key of the pack's first record.
@@ -68,7 +68,7 @@ pub enum Damage {
         source: OpenError,
     },
     /// A pack is authentic but has an unknown format.
-    #[error("the pack of checkpoint {checkpoint} that begins with record {first:?} cannot be decoded")]
+    #[error("cannot decode the pack of checkpoint {checkpoint} that starts at record {first:?}")]
     DecodePack {
         checkpoint: u64,
         /// Key of the pack's first record.
@@ -76,17 +76,20 @@ pub enum Damage {
         source: DecodeError,
     },
     /// Two packs of one checkpoint overlap, or a pack's first record does not match its key.
-    #[error("the pack of checkpoint {checkpoint} that begins with record {first:?} is not in its place")]
+    #[error(
+        "the pack of checkpoint {checkpoint} that starts at record {first:?} overlaps another pack or does not \
+         match its key"
+    )]
     Misplaced {
         checkpoint: u64,
         /// Key of the pack's first record.
         first: RecordKey,
     },
     /// A record is authentic but has an unknown format.
-    #[error("record {key:?} cannot be decoded")]
+    #[error("cannot decode record {key:?}")]
     DecodeRecord { key: RecordKey, source: DecodeError },
     /// The number of records or pack entries does not match the head.
-    #[error("{found} {what} where the checkpoint has {expected}")]
+    #[error("found {found} {what}, but the checkpoint should have {expected}")]
     Count {
         what: &'static str,
         /// The count recorded in the head.
@@ -95,9 +98,9 @@ pub enum Damage {
         found: u64,
     },
     /// The counts match, but the digest of the packs does not.
-    #[error("the packs are not those of the checkpoint")]
+    #[error("the packs do not match the checkpoint's digest")]
     OtherPacks,
-    #[error("the records make no state")]
+    #[error("the records do not form a valid state")]
     Unexpected(#[from] UnexpectedRecord),
 }
 

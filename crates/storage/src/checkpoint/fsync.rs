@@ -52,7 +52,7 @@ pub(super) fn sync_tree(directory: &Path) -> io::Result<()> {
             return File::open(directory)?.sync_all();
         }
     }
-    Err(io::Error::other("files keep coming while they are synced"))
+    Err(io::Error::other("new files kept appearing during the sync"))
 }
 
 /// Returns the disk space, in bytes, used by all files under `directory`. Ignores files that are deleted concurrently.

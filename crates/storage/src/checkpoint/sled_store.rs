@@ -295,7 +295,7 @@ impl Writer {
     fn shrink(&mut self, state: &State, head: Head) -> Result<(), StateStoreError> {
         match self.write_anew(state, head) {
             Err(error) if !self.failed => {
-                tracing::warn!(%error, "the state's files stay larger than they need to be");
+                tracing::warn!(%error, "failed to compact the state store; its files remain larger than necessary");
                 Ok(())
             }
             result => result,
@@ -353,13 +353,13 @@ impl Writer {
         }
         fsync::create_directory(&path).map_err(StateStoreError::io("create", &path))?;
         let old = std::mem::replace(&mut self.engine, Engine::open(path.clone())?);
-        let new = match contain("write its files anew", || self.write_packs(None, state, head)) {
+        let new = match contain("rewrite its files", || self.write_packs(None, state, head)) {
             Ok(new) => new,
             Err(error) => {
                 // Nothing refers to the new files yet.
                 drop(std::mem::replace(&mut self.engine, old));
                 if let Err(error) = std::fs::remove_dir_all(&path) {
-                    tracing::warn!(%error, path = %path.display(), "files of a rewrite stay behind");
+                    tracing::warn!(%error, path = %path.display(), "cannot remove the files of a failed rewrite");
                 }
                 return Err(error);
             }
@@ -393,7 +393,7 @@ impl Writer {
         match fsync::bytes_of(&self.files.directory(&self.directory)) {
             Ok(bytes) => bytes > self.bounds.spare_bytes,
             Err(error) => {
-                tracing::warn!(%error, "the size of the state's files is not known");
+                tracing::warn!(%error, "cannot determine the size of the state store");
                 false
             }
         }

@@ -4,7 +4,7 @@
     clippy::all,
     unused_qualifications,
     unused_variables,
-    reason = "generated; some forms have no use for a field's name"
+    reason = "generated code; some conversions do not use the field name"
 )]
 
 use state::*;

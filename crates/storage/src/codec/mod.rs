@@ -45,23 +45,23 @@ use crate::schema::FORMAT;
 /// An error decoding a stored or forwarded message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    #[error("not a message of the schema")]
+    #[error("invalid protobuf message")]
     Protobuf(#[source] prost::DecodeError),
-    #[error("without a format version")]
+    #[error("the format version is missing")]
     NoFormat,
     #[error("unknown format version {0}")]
     UnknownFormat(u64),
     /// The message has unknown fields or is not canonically encoded.
-    #[error("fields that this version does not know")]
+    #[error("the message has fields that this release does not know")]
     UnknownFields,
     #[error("{0} is missing")]
     Missing(&'static str),
-    #[error("{field} has {actual} bytes, not {expected}")]
+    #[error("{field} has {actual} bytes, expected {expected}")]
     Length { field: &'static str, expected: usize, actual: usize },
-    #[error("{0} breaks the rule of its type")]
+    #[error("{0} has an invalid value")]
     Invalid(&'static str),
     /// The record's kind or ID does not match its key.
-    #[error("the record is not the one of its key")]
+    #[error("the record does not match its key")]
     OtherRecord,
 }
 

@@ -1,5 +1,5 @@
 //! Conformance suite for [`LogStore`] implementations.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::io;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -141,7 +141,7 @@ fn reads_are_bounded(log: &dyn LogStore) {
         assert_eq!(log.read(range.clone(), max_bytes).unwrap(), wanted[found], "{range:?} {max_bytes}");
     }
     append(log, vec![entry(1, 10, b"")]).unwrap();
-    assert_eq!(log.read(9..11, 9).unwrap(), wanted[9..], "an entry that is too long takes all the room");
+    assert_eq!(log.read(9..11, 9).unwrap(), wanted[9..], "an oversized entry is returned alone");
     assert!(log.read(std::ops::Range { start: 5, end: 3 }, usize::MAX).unwrap().is_empty());
 }
 

@@ -40,10 +40,10 @@ pub enum LogError {
         version: u32,
     },
     /// The appended entries are not contiguous with the log.
-    #[error("entry {found} does not continue a log that ends before {expected}")]
+    #[error("cannot append entry {found}: the next log index is {expected}")]
     Hole { expected: u64, found: u64 },
     /// An entry exceeds the maximum frame size.
-    #[error("entry {index} is too large for the log: {bytes} bytes, at most {limit}")]
+    #[error("entry {index} is too large for the log: {bytes} bytes exceeds the limit of {limit}")]
     TooLarge {
         index: u64,
         /// Size of the entry's frame.
@@ -58,10 +58,10 @@ pub enum LogError {
         /// The last index that the truncation would have kept.
         index: u64,
     },
-    #[error("log options: {0}")]
+    #[error("invalid log options: {0}")]
     Options(&'static str),
     /// The writer violated an internal invariant. This is a bug.
-    #[error("the log's writer stopped: {0}")]
+    #[error("the log writer stopped: {0}")]
     Writer(&'static str),
 }
 

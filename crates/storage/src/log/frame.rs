@@ -144,8 +144,8 @@ impl Record {
     }
 
     fn decode(kind: u8, mut body: &[u8]) -> Result<Self, &'static str> {
-        let record = Self::decode_fields(kind, &mut body).map_err(|_: TryGetError| "a body that is too short")?;
-        if body.is_empty() { record } else { Err("a body that is too long") }
+        let record = Self::decode_fields(kind, &mut body).map_err(|_: TryGetError| "the frame body is too short")?;
+        if body.is_empty() { record } else { Err("the frame body is too long") }
     }
 
     fn decode_fields(kind: u8, body: &mut &[u8]) -> Result<Result<Self, &'static str>, TryGetError> {
@@ -158,13 +158,13 @@ impl Record {
                     0 if payload.is_empty() => Payload::Blank,
                     1 => Payload::Membership(payload),
                     2 => Payload::Command(payload),
-                    _ => return Ok(Err("an unknown kind of payload")),
+                    _ => return Ok(Err("unknown payload kind")),
                 };
                 Self::Entry(LogEntry { id, payload })
             }
             2 => match take_vote(body)? {
                 Some(vote) => Self::Vote(vote),
-                None => return Ok(Err("a flag that is neither 0 nor 1")),
+                None => return Ok(Err("a flag is neither 0 nor 1")),
             },
             3 => Self::Truncate(body.try_get_u64_le()?),
             4 => Self::Purge(take_log_id(body)?),
@@ -174,11 +174,11 @@ impl Record {
                 let purged = take_option(body, |b| take_log_id(b).map(Some))?;
                 let committed = take_option(body, |b| take_log_id(b).map(Some))?;
                 let (Some(vote), Some(purged), Some(committed)) = (vote, purged, committed) else {
-                    return Ok(Err("a flag that is neither 0 nor 1"));
+                    return Ok(Err("a flag is neither 0 nor 1"));
                 };
                 Self::Preamble(Preamble { vote, purged, committed, next: body.try_get_u64_le()? })
             }
-            _ => return Ok(Err("an unknown kind of frame")),
+            _ => return Ok(Err("unknown frame kind")),
         }))
     }
 }
@@ -193,30 +193,34 @@ pub(super) fn has_header(data: &[u8]) -> bool {
 /// Decodes the frame at the start of `data`. Returns `None` if only the batch's zero padding remains.
 pub(super) fn decode(data: &[u8]) -> Result<Option<Frame>, &'static str> {
     let Some((header, rest)) = data.split_at_checked(HEADER_BYTES) else {
-        return if data.iter().all(|b| *b == 0) { Ok(None) } else { Err("bytes after the last frame of a batch") };
+        return if data.iter().all(|b| *b == 0) {
+            Ok(None)
+        } else {
+            Err("unexpected data after the last frame of a batch")
+        };
     };
     if data[..2] == [0, 0] {
-        return if data.iter().all(|b| *b == 0) { Ok(None) } else { Err("a frame header without its magic") };
+        return if data.iter().all(|b| *b == 0) { Ok(None) } else { Err("bad magic number in a frame header") };
     }
     let (covered, mut header_crc) = header.split_at(HEADER_BYTES - 4);
     if header_crc.get_u32_le() != crc32c::crc32c(covered) {
-        return Err("the checksum of a frame header does not fit");
+        return Err("frame header checksum mismatch");
     }
     let mut fields = covered;
     if fields.get_u16_le() != MAGIC {
-        return Err("a frame header without its magic");
+        return Err("bad magic number in a frame header");
     }
     if fields.get_u8() != VERSION {
-        return Err("a frame of an unknown version");
+        return Err("unknown frame version");
     }
     let kind = fields.get_u8();
     let length = fields.get_u32_le() as usize;
     let sequence = fields.get_u64_le();
     let Some(body) = rest.get(..length) else {
-        return Err("a frame that is longer than its batch");
+        return Err("a frame extends past the end of its batch");
     };
     if fields.get_u32_le() != crc32c::crc32c(body) {
-        return Err("the checksum of a frame body does not fit");
+        return Err("frame body checksum mismatch");
     }
     Ok(Some(Frame { sequence, record: Record::decode(kind, body)?, bytes: HEADER_BYTES + length }))
 }

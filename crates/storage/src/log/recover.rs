@@ -47,7 +47,7 @@ pub(super) fn recover(directory: &Directory, cache_bytes: usize) -> Result<Optio
         let loaded = directory.load(number, sequence)?;
         let replay = replay.get_or_insert_with(|| Replay::new(loaded.first_sequence, cache_bytes));
         if loaded.first_sequence != replay.sequence {
-            return Err(corrupt(number, 0, replay.sequence, "its first frame does not continue the segment before it"));
+            return Err(corrupt(number, 0, replay.sequence, "its first frame does not follow the previous segment"));
         }
         replay.kept.push(Kept { segment: Arc::new(loaded.segment), highest: None, lowest: None });
         tail = replay.segment(number, &loaded.sectors, number == last)?;
@@ -80,7 +80,7 @@ impl Tail {
                 segment = segment.number,
                 sector = self.torn.start,
                 sectors = self.torn.len(),
-                "cut a batch that was torn before its sync",
+                "discarding a log batch that was torn before it was synced",
             );
             segment.write(self.torn.start, &vec![0; self.torn.len() * SECTOR_BYTES])?;
         }
@@ -114,25 +114,25 @@ fn find_batch(sectors: &[u8], start: Place) -> Result<Extent, (usize, &'static s
     let Some(seen) = (start.sector..count).find(|at| sector(*at) != Sector::Blank) else {
         return Ok(Extent::Nothing);
     };
-    let Sector::Written { after } = sector(seen) else { return Err((seen, "a damaged sector")) };
+    let Sector::Written { after } = sector(seen) else { return Err((seen, "a sector is damaged")) };
     let end = seen + 1 + after;
     if end > count {
-        return Err((seen, "a batch that is longer than its segment"));
+        return Err((seen, "a batch extends past the end of the segment"));
     }
     let mut torn = seen > start.sector;
     for at in seen + 1..end {
         match sector(at) {
             Sector::Blank => torn = true,
             Sector::Written { after } if at + 1 + after == end => {}
-            Sector::Written { .. } => return Err((at, "a sector of another batch")),
-            Sector::Damaged => return Err((at, "a damaged sector")),
+            Sector::Written { .. } => return Err((at, "a sector belongs to another batch")),
+            Sector::Damaged => return Err((at, "a sector is damaged")),
         }
     }
     if !torn {
         return Ok(Extent::Whole(start.sector..end));
     }
     if !sector::is_blank(slice(sectors, end..count)) {
-        return Err((start.sector, "a torn batch with more behind it"));
+        return Err((start.sector, "a torn batch is followed by more data"));
     }
     Ok(Extent::Torn(start.sector..end))
 }
@@ -167,7 +167,7 @@ impl Replay {
                 Extent::Nothing | Extent::Torn(_) if start == FIRST_BATCH => {
                     return wrong("the first batch is missing or torn");
                 }
-                Extent::Torn(_) if !is_last => return wrong("a torn batch with a segment behind it"),
+                Extent::Torn(_) if !is_last => return wrong("a torn batch is followed by another segment"),
                 Extent::Nothing => return Ok(tail),
                 Extent::Torn(torn) => return Ok(Tail { torn, ..tail }),
                 Extent::Whole(batch) => {
@@ -199,17 +199,17 @@ impl Replay {
             at += bytes;
         }
         if self.sequence == first {
-            return Err(corrupt(number, byte_of(batch.start), first, "a batch without a frame"));
+            return Err(corrupt(number, byte_of(batch.start), first, "a batch contains no frames"));
         }
         Ok(())
     }
 
     fn frame(&mut self, frame: Frame, starts_segment: bool, place: EntryPlace) -> Result<(), &'static str> {
         if frame.sequence != self.sequence {
-            return Err("a sequence that does not continue");
+            return Err("the frame sequence numbers are not consecutive");
         }
         if starts_segment != matches!(frame.record, Record::Preamble(_)) {
-            return Err("a segment that does not start with its preamble, or a preamble elsewhere");
+            return Err("the preamble is missing or is not at the start of the segment");
         }
         let is_first_segment = self.kept.len() == 1;
         match frame.record {
@@ -220,7 +220,7 @@ impl Replay {
             Record::Preamble(preamble) => {
                 let committed = preamble.committed;
                 if preamble != (Preamble { committed, next: self.index.next(), ..self.state }) {
-                    return Err("a preamble that differs from the segments before it");
+                    return Err("the preamble does not match the previous segments");
                 }
                 self.state.committed = committed;
             }
@@ -228,9 +228,9 @@ impl Replay {
             Record::Committed(id) => self.state.committed = Some(id),
             Record::Entry(entry) => {
                 if entry.id.index != self.index.next() {
-                    return Err("an entry that does not continue the log");
+                    return Err("the entry indexes are not consecutive");
                 }
-                let bytes = u32::try_from(frame.bytes).map_err(|_| "a frame that is too long")?;
+                let bytes = u32::try_from(frame.bytes).map_err(|_| "a frame is too long")?;
                 self.index.push(&entry, bytes, place);
                 if let Some(kept) = self.kept.last_mut() {
                     kept.highest = kept.highest.max(Some(entry.id.index));
@@ -239,13 +239,13 @@ impl Replay {
             }
             Record::Truncate(next) => {
                 if next >= self.index.next() || self.state.purged.is_some_and(|purged| next <= purged.index) {
-                    return Err("a truncation of what is not there");
+                    return Err("a truncation refers to entries that do not exist");
                 }
                 self.index.truncate(next);
             }
             Record::Purge(id) => {
                 if self.state.purged.is_some_and(|purged| id.index <= purged.index) {
-                    return Err("a purge of what was purged before");
+                    return Err("a purge refers to entries that were already purged");
                 }
                 self.state.purged = Some(id);
                 self.index.purge(id.index.saturating_add(1));
@@ -260,7 +260,7 @@ impl Replay {
     fn check_start(&mut self, first_segment: u32) -> Result<(), LogError> {
         let expected = self.state.purged.map_or(0, |purged| purged.index.saturating_add(1));
         if self.index.first() != expected {
-            return Err(corrupt(first_segment, 0, self.sequence, "the segments before it are missing"));
+            return Err(corrupt(first_segment, 0, self.sequence, "earlier segments are missing"));
         }
         let last = self.index.last().or(self.state.purged);
         self.state.committed =

@@ -147,12 +147,12 @@ impl Directory {
         let file = OpenOptions::new().read(true).write(true).open(&path).map_err(LogError::io("open", &path))?;
         let length = file.metadata().map_err(LogError::io("read", &path))?.len();
         if length > SEGMENT_BYTES_LIMIT {
-            return Err(corrupt("a file that is too long"));
+            return Err(corrupt("the file is too large"));
         }
         let mut sectors = vec![0; usize::try_from(length).unwrap_or(0)];
         file.read_exact_at(&mut sectors, 0).map_err(LogError::io("read", &path))?;
 
-        let header = sectors.first_chunk().ok_or_else(|| corrupt("a file without a header"))?;
+        let header = sectors.first_chunk().ok_or_else(|| corrupt("the file has no header"))?;
         let header = Header::decode(header, number).map_err(|problem| match problem {
             Problem::Corrupt(what) => corrupt(what),
             Problem::Version(version) => LogError::Version { segment: number, version },
@@ -161,7 +161,7 @@ impl Directory {
             return Err(LogError::Foreign { segment: number });
         }
         if byte_of(header.sectors as usize) != length {
-            return Err(corrupt("a file that has not the length that its header names"));
+            return Err(corrupt("the file size does not match its header"));
         }
         let segment = Segment { number, sectors: header.sectors as usize, file, path, disk: Arc::clone(&self.disk) };
         Ok(Loaded { segment, first_sequence: header.first_sequence, sectors })
@@ -187,7 +187,7 @@ impl Directory {
         self.remove_spare()?;
         self.fill_spare(bytes, stop).inspect_err(|_| {
             if let Err(error) = self.remove_spare() {
-                tracing::warn!(%error, "a part of a file for the log stays on the disk");
+                tracing::warn!(%error, "cannot remove a partially preallocated log segment");
             }
         })
     }
@@ -229,7 +229,7 @@ impl Directory {
         let (from, path) = (self.path.join(SPARE), self.path.join(file_name(number)));
         let length = spare.metadata().map_err(LogError::io("read", &from))?.len();
         let sectors =
-            u32::try_from(length / SECTOR_BYTES as u64).map_err(|_| LogError::Writer("a segment that is too long"))?;
+            u32::try_from(length / SECTOR_BYTES as u64).map_err(|_| LogError::Writer("the segment is too large"))?;
         let header =
             Header { cluster: self.cluster, node: self.node, segment: number, sectors, first_sequence: sequence };
         let mut batch = Batch::default();
@@ -311,7 +311,7 @@ impl Header {
         take.copy_to_slice(&mut magic);
         let version = take.get_u32_le();
         if magic != MAGIC || take.get_u32_le() != Self::checksum(sector) {
-            return Err(Problem::Corrupt("a header that is damaged"));
+            return Err(Problem::Corrupt("the segment header is damaged"));
         }
         if version != FORMAT {
             return Err(Problem::Version(version));
@@ -326,7 +326,7 @@ impl Header {
             first_sequence: take.get_u64_le(),
         };
         if header.segment != number {
-            return Err(Problem::Corrupt("a file with the name of another segment"));
+            return Err(Problem::Corrupt("the file name does not match the segment number in its header"));
         }
         Ok(header)
     }

@@ -56,13 +56,13 @@ impl LogOptions {
     fn check(&self) -> Result<(), LogError> {
         let sector_bytes = SECTOR_BYTES as u64;
         if !self.segment_bytes.is_multiple_of(sector_bytes) {
-            return Err(LogError::Options("a segment must be a whole number of sectors"));
+            return Err(LogError::Options("the segment size must be a multiple of the sector size"));
         }
         if !(FEWEST_SECTORS * sector_bytes..=SEGMENT_BYTES_LIMIT).contains(&self.segment_bytes) {
-            return Err(LogError::Options("a segment must have 2 KiB to 1 GiB"));
+            return Err(LogError::Options("the segment size must be between 2 KiB and 1 GiB"));
         }
         if self.queue_bytes == 0 || self.queue_changes == 0 {
-            return Err(LogError::Options("the queue must hold something"));
+            return Err(LogError::Options("the queue limits must be greater than zero"));
         }
         Ok(())
     }
@@ -116,7 +116,7 @@ impl SegmentLog {
     ) -> Result<Self, LogError> {
         options.check()?;
         if cfg!(feature = "unsafe-acknowledge-before-sync") {
-            tracing::error!("this is a test build whose log loses what it acknowledged");
+            tracing::error!("this is a test build: its log can lose acknowledged writes");
         }
         let directory = Arc::new(Directory::open(path, cluster, node, disk)?);
         let found = recover(&directory, options.cache_bytes)?;
@@ -298,7 +298,7 @@ fn read_run(segment: &Segment, run: &[Wanted], entries: &mut Vec<LogEntry>) -> R
                 entries.push(entry);
                 continue;
             }
-            Ok(_) => "another frame is in its place",
+            Ok(_) => "a different frame is at the entry's offset",
             Err(what) => what,
         };
         return Err(unreadable(wanted, io::Error::new(io::ErrorKind::InvalidData, what)));

@@ -324,7 +324,7 @@ impl Shared {
     pub(super) fn fail(&self, error: &LogError) {
         let mut current = self.lock();
         if current.failed.is_none() {
-            tracing::error!(error = error as &dyn std::error::Error, "the log has failed for good");
+            tracing::error!(error = error as &dyn std::error::Error, "the log has failed permanently");
             current.failed = Some(error.clone());
         }
     }
@@ -337,7 +337,7 @@ impl Shared {
 
     /// Records that the writer has died, and fails all queued changes.
     pub(super) fn abandon(&self) {
-        self.fail(&LogError::Writer("its thread has ended"));
+        self.fail(&LogError::Writer("its thread has exited"));
         let mut current = self.lock();
         current.is_abandoned = true;
         refuse(current);
@@ -347,7 +347,7 @@ impl Shared {
 
 /// Fails all queued changes when there is no writer left to do so.
 fn refuse(mut current: MutexGuard<'_, Current>) {
-    let error = current.failed.clone().unwrap_or(LogError::Writer("its thread has ended"));
+    let error = current.failed.clone().unwrap_or(LogError::Writer("its thread has exited"));
     let changes = std::mem::take(&mut current.queue);
     current.queue_bytes = 0;
     drop(current);

@@ -84,7 +84,10 @@ impl Writer {
         match self.spare() {
             Ok(spare) => self.start_segment_on(spare),
             Err(error) => {
-                tracing::warn!(error = &error as &dyn std::error::Error, "the log goes on in its segment");
+                tracing::warn!(
+                    error = &error as &dyn std::error::Error,
+                    "cannot start a new log segment; continuing in the current one"
+                );
                 self.housekeeper.order_spare();
                 Ok(())
             }

@@ -11,60 +11,60 @@ use crate::codec::DecodeError;
 /// An error receiving or verifying a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    #[error("cannot {action} the spool of a snapshot in {}", directory.display())]
+    #[error("cannot {action} the snapshot spool file in {}", directory.display())]
     Io { action: &'static str, directory: PathBuf, source: io::Error },
-    #[error("a snapshot chunk of {0} bytes")]
+    #[error("a snapshot chunk of {0} bytes exceeds the size limit")]
     TooLarge(usize),
     /// A chunk is shorter than its prefix.
-    #[error("a snapshot chunk that is cut short")]
+    #[error("a snapshot chunk is truncated")]
     TooShort,
-    #[error("a snapshot chunk of unknown version {0}")]
+    #[error("a snapshot chunk has unknown format version {0}")]
     UnknownVersion(u8),
     /// A chunk's snapshot ID differs from that of the first chunk.
-    #[error("a chunk of another snapshot")]
+    #[error("a chunk belongs to another snapshot")]
     OtherSnapshot,
-    #[error("snapshot chunk {found} came where {expected} was due")]
+    #[error("received snapshot chunk {found}, expected chunk {expected}")]
     OutOfOrder { expected: u64, found: u64 },
-    #[error("a snapshot of too many chunks")]
+    #[error("the snapshot has too many chunks")]
     TooManyChunks,
     /// A chunk failed authentication for its snapshot and number.
-    #[error("snapshot chunk {chunk} cannot be opened")]
+    #[error("cannot decrypt snapshot chunk {chunk}")]
     Open { chunk: u64, source: OpenError },
     /// A chunk is authentic but has an unknown format.
-    #[error("snapshot chunk {chunk} cannot be decoded")]
+    #[error("cannot decode snapshot chunk {chunk}")]
     Decode { chunk: u64, source: DecodeError },
     /// The header, records and trailer are in the wrong order.
-    #[error("snapshot chunk {0} is not what is due at its place")]
+    #[error("snapshot chunk {0} has the wrong kind for its position")]
     Misplaced(u64),
     /// The snapshot has a level that this release does not support.
     #[error("{0}")]
     Level(UnknownLevel),
-    #[error("a snapshot of another cluster")]
+    #[error("the snapshot belongs to another cluster")]
     OtherCluster,
-    #[error("the snapshot ends after {0} chunks, without its trailer")]
+    #[error("the snapshot ends after {0} chunks, without a trailer")]
     Incomplete(u64),
     /// A record exceeds the size limit, or the stream ends in the middle of one.
-    #[error("the snapshot's records are cut at the wrong places")]
+    #[error("the snapshot's record stream is malformed or truncated")]
     Cut,
     /// A record has an unknown format.
-    #[error("record {number} of the snapshot cannot be decoded")]
+    #[error("cannot decode record {number} of the snapshot")]
     DecodeRecord {
         /// Zero-based position of the record in the snapshot.
         number: u64,
         source: DecodeError,
     },
     /// A count in the trailer does not match what was received.
-    #[error("the snapshot's trailer counts {expected} {what}, and {found} came")]
+    #[error("the snapshot's trailer lists {expected} {what}, but {found} were received")]
     Count {
         /// Either "chunks" or "records".
         what: &'static str,
         expected: u64,
         found: u64,
     },
-    #[error("the snapshot's records make no state")]
+    #[error("the snapshot's records do not form a valid state")]
     Unexpected(#[from] UnexpectedRecord),
     /// The received records do not match the digest in the trailer.
-    #[error("the snapshot's state is not the one that was sent")]
+    #[error("the received state does not match the snapshot's digest")]
     OtherState,
 }
 

@@ -32,7 +32,7 @@ impl SnapshotReceiver {
     /// # Errors
     /// Fails if the spool file cannot be created.
     pub fn new(directory: &Path, barrier: Arc<Barrier>) -> Result<Self, SnapshotError> {
-        fs::create_dir_all(directory).map_err(SnapshotError::io("make the directory of", directory))?;
+        fs::create_dir_all(directory).map_err(SnapshotError::io("create the directory for", directory))?;
         let spool = tempfile::tempfile_in(directory).map_err(SnapshotError::io("make", directory))?;
         Ok(Self { frames: Frames::new(barrier), directory: directory.to_owned(), spool: BufWriter::new(spool) })
     }

@@ -119,5 +119,5 @@ impl Records {
 
 fn push(stream: &mut BytesMut, key: RecordKey, record: Vec<u8>) {
     let record = pb::SnapshotRecord { kind: key.kind as u32, id: key.id, part: key.part, record: record.into() };
-    record.encode_length_delimited(stream).expect("the buffer grows");
+    record.encode_length_delimited(stream).expect("the buffer grows as needed");
 }

@@ -86,7 +86,7 @@ impl DatabaseServer {
                 return Ok(server);
             }
         }
-        bail!("{software:?} does not start: {}", fs::read_to_string(dir.path().join("log")).unwrap_or_default())
+        bail!("{software:?} failed to start: {}", fs::read_to_string(dir.path().join("log")).unwrap_or_default())
     }
 
     pub const fn port(&self) -> u16 {
@@ -178,7 +178,7 @@ impl Programs {
             }
             Software::MongoDb => return Ok(fs::create_dir(data)?),
         };
-        template::make(install, dir).with_context(|| format!("{:?} cannot be set up", self.software))
+        template::make(install, dir).with_context(|| format!("failed to initialize {:?}", self.software))
     }
 
     fn serve(&self, dir: &Path, port: u16) -> Result<Child> {
@@ -229,7 +229,7 @@ impl Programs {
                     Software::MySql => [self.directory.join("mysqld"), self.directory.join("../sbin/mysqld")],
                     _ => [self.directory.join("mariadbd"), self.directory.join("../sbin/mariadbd")],
                 };
-                servers.into_iter().find(|program| program.is_file()).context("there is no server program")?
+                servers.into_iter().find(|program| program.is_file()).context("server binary not found")?
             }
             Software::MongoDb => {
                 let both = fs::read_to_string(dir.join("certificate.pem"))? + &fs::read_to_string(dir.join("key.pem"))?;

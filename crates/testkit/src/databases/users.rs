@@ -80,7 +80,7 @@ impl DatabaseServer {
             Software::MongoDb => {
                 let known = self.command(doc! {"usersInfo": user}).await?;
                 let user = known.get_array("users")?.first().and_then(|user| user.as_document());
-                let roles = user.context("there is no such user")?.get_array("roles")?;
+                let roles = user.context("no such user")?.get_array("roles")?;
                 Ok(roles.contains(&Bson::from(right())))
             }
         }

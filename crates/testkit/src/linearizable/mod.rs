@@ -110,7 +110,7 @@ impl fmt::Display for Failure {
         match self {
             Self::Violation(violation) => violation.fmt(f),
             Self::Undecided { key, operations } => {
-                write!(f, "UNDECIDED: the search of {operations} operations on {key} was given up")
+                write!(f, "UNDECIDED: the search over {operations} operations on {key} exceeded its budget")
             }
         }
     }
@@ -120,9 +120,13 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { key, of, others, operations } = self;
         let shown = operations.len();
-        writeln!(f, "NOT LINEARIZABLE: {key}; {shown} of its {of} operations, in seconds since the run began")?;
+        writeln!(
+            f,
+            "NOT LINEARIZABLE: {key}; {shown} of its {of} operations, with times in seconds since the start of the \
+             run"
+        )?;
         operations.iter().try_for_each(|operation| writeln!(f, "{operation}"))?;
-        write!(f, "no order of these answers so; {others} other secrets have no order either")
+        write!(f, "no order of these operations explains the results; {others} other secrets also have violations")
     }
 }
 

@@ -159,7 +159,8 @@ impl Links {
 
     /// Writes the proxy addresses into a node's configuration. They take effect on its next restart.
     fn configure(&self, node: &Node) -> Result<()> {
-        let file = argument_after(node.pid, "--config").with_context(|| format!("node {} names no file", node.id))?;
+        let file = argument_after(node.pid, "--config")
+            .with_context(|| format!("node {} has no --config argument", node.id))?;
         let text = fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
         // Remove the table left by an earlier run in the same directory.
         let own = text.split(DIAL_TABLE).next().unwrap_or_default();

@@ -100,6 +100,6 @@ fn etcd(target: &Path) -> Result<PathBuf> {
         return Ok(found);
     }
     let programs = provision::unpacked(target, "etcd-server", "etcd")
-        .with_context(|| format!("{WITHOUT_ETCD} measures without etcd"))?;
+        .with_context(|| format!("cannot provision etcd; pass {WITHOUT_ETCD} to benchmark without it"))?;
     Ok(programs.join("etcd"))
 }

@@ -54,7 +54,7 @@ pub(super) fn build(program: &Path, date: &str, out: &Path) -> Result<()> {
         .args([tree.as_path(), out])
         .env(super::DATE, date)
         .run()?;
-    fs::remove_dir_all(&tree).context("cannot remove the files that were packed")
+    fs::remove_dir_all(&tree).context("cannot remove the staging directory")
 }
 
 fn fill(tree: &Path, program: &Path) -> Result<()> {
@@ -132,10 +132,10 @@ fn newest_glibc(headers: &str) -> Result<&str> {
     let mut newest = None;
     for version in headers.split_whitespace().filter_map(|word| word.strip_prefix("GLIBC_")) {
         let numbers = version.split('.').map(str::parse::<u32>).collect::<Result<Vec<_>, _>>();
-        let numbers = numbers.with_context(|| format!("GLIBC_{version} names no version of glibc"))?;
+        let numbers = numbers.with_context(|| format!("GLIBC_{version} is not a valid glibc version"))?;
         newest = newest.max(Some((numbers, version)));
     }
-    newest.map(|(_, version)| version).context("the program names no version of glibc")
+    newest.map(|(_, version)| version).context("the binary references no glibc version")
 }
 
 #[cfg(test)]

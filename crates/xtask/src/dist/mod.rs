@@ -42,7 +42,7 @@ pub(crate) fn run(args: &DistArgs) -> Result<()> {
         .args([&out])
         .env("LC_ALL", "C")
         .run()?;
-    say(format_args!("dist: all is in {}", out.display()))
+    say(format_args!("dist: wrote the artifacts to {}", out.display()))
 }
 
 fn date() -> Result<String> {
@@ -50,7 +50,7 @@ fn date() -> Result<String> {
         return Ok(date);
     }
     let (is_known, date) = Step::new("date", "git").args(["log", "-1", "--format=%ct"]).capture()?;
-    ensure!(is_known, "git does not know the date of the sources. Set {DATE}: {}", date.trim());
+    ensure!(is_known, "cannot get the source date from git; set {DATE}: {}", date.trim());
     Ok(date.trim().to_owned())
 }
 
@@ -66,12 +66,12 @@ fn new_folder(chosen: Option<&Path>) -> Result<PathBuf> {
         None => {
             let usual = target()?.join("dist");
             if usual.exists() {
-                fs::remove_dir_all(&usual).context("cannot remove the old files")?;
+                fs::remove_dir_all(&usual).context("cannot remove the previous output directory")?;
             }
             usual
         }
     };
-    fs::create_dir(&folder).with_context(|| format!("cannot make the folder {}", folder.display()))?;
+    fs::create_dir(&folder).with_context(|| format!("cannot create the directory {}", folder.display()))?;
     Ok(folder)
 }
 

@@ -150,7 +150,7 @@ async fn work(args: &Args) -> Result<()> {
         kind("BatchGetSecretValue, policy", &user, "BatchGetSecretValue", json!({"SecretIdList": ids}), &agent),
     ];
     say(format_args!(
-        "{} expensive requests at once to the leader, {NODES} nodes of one thread, {} secrets",
+        "{} concurrent expensive requests to the leader, {NODES} single-threaded nodes, {} secrets",
         args.costly, args.secrets
     ))?;
     for kind in kinds {
@@ -206,8 +206,8 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
     let after = leadership(cluster, leader).await?;
     let is_good = before == after && health.slowest <= HEALTH_BAR;
     say(format_args!(
-        "{:<32} {took:>8.1?}, the slowest answer after {slowest:.1?} ({}); /healthz {} times, median {:.1?}, slowest \
-         {:.1?}; leader {} of term {}, before {} of {}{}",
+        "{:<32} {took:>8.1?}, slowest response {slowest:.1?} ({}); /healthz {} times, median {:.1?}, slowest \
+         {:.1?}; leader {} in term {}, previously {} in term {}{}",
         kind.what,
         last.trim(),
         health.count,
@@ -217,16 +217,16 @@ async fn measure(cluster: &Cluster, leader: u64, kind: Arc<Kind>, args: &Args) -
         after.1,
         before.0,
         before.1,
-        if is_good { "" } else { "  BEYOND THE BAR" },
+        if is_good { "" } else { "  MISSED TARGET" },
     ))
 }
 
 /// Returns the current leader's ID and the Raft term on node `leader`.
 async fn leadership(cluster: &Cluster, leader: u64) -> Result<(u64, u64)> {
     let now = cluster.leader(None).await?;
-    let nodes = cluster.status(None).await?.context("no node answers")?;
+    let nodes = cluster.status(None).await?.context("no node is reachable")?;
     let facts = nodes.into_iter().find(|node| node.id == leader).and_then(|node| node.facts);
-    Ok((now, facts.context("the leader does not answer")?.term))
+    Ok((now, facts.context("the leader is unreachable")?.term))
 }
 
 /// A background task that polls a node's health check.
@@ -269,7 +269,7 @@ impl Pulse {
         Ok(Health {
             count: times.len(),
             median: median.unwrap_or_default(),
-            slowest: slowest.context("the health was never asked for")?,
+            slowest: slowest.context("no health check completed")?,
         })
     }
 }
@@ -286,7 +286,7 @@ enum Format {
 
 async fn memory(args: &Args) -> Result<()> {
     say(format_args!(
-        "{} requests of {} bytes at once, with credentials that nobody has",
+        "{} concurrent requests of {} bytes with invalid credentials",
         args.strangers,
         limits::REQUEST_BODY_BYTES
     ))?;
@@ -295,7 +295,7 @@ async fn memory(args: &Args) -> Result<()> {
             // Use a fresh cluster for each API, because a process may retain freed memory.
             let grown = grown(format, has_quorum, args).await?;
             let quorum = if has_quorum { "with a quorum" } else { "without a quorum" };
-            let verdict = if grown <= MEMORY_BAR { "" } else { "  BEYOND THE BAR" };
+            let verdict = if grown <= MEMORY_BAR { "" } else { "  MISSED TARGET" };
             say(format_args!(
                 "{:<16} {quorum:<18} the node grew by {:>4} MB{verdict}",
                 format!("{format:?}"),

@@ -25,14 +25,14 @@ const ALARM_PATH: &str = "/alarm";
 
 pub(crate) async fn run(args: &Args) -> Result<()> {
     say(format_args!(
-        "one tenant, {} requests in flight for {} s, {NODES} nodes of one thread; targets: /healthz {HEALTH_BAR:?}, \
-         alarms {ALARM_BAR:?}",
+        "one tenant, {} requests in flight for {} s, {NODES} single-threaded nodes; targets: /healthz \
+         {HEALTH_BAR:?}, alarms {ALARM_BAR:?}",
         args.costly, args.seconds
     ))?;
     let workloads = if args.only.is_empty() { Workload::value_variants() } else { &args.only };
     for workload in workloads {
         if let Err(error) = Box::pin(measure(*workload, args)).await {
-            say(format_args!("{:<18} failed: {error:#}  BEYOND THE BAR", format!("{workload:?}")))?;
+            say(format_args!("{:<18} failed: {error:#}  MISSED TARGET", format!("{workload:?}")))?;
         }
     }
     Ok(())
@@ -87,7 +87,7 @@ async fn measure(workload: Workload, args: &Args) -> Result<()> {
         health.median,
         health.slowest,
         delays.len(),
-        if is_good { "" } else { "  BEYOND THE BAR" },
+        if is_good { "" } else { "  MISSED TARGET" },
     ))
 }
 

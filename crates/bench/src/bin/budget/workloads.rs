@@ -140,7 +140,7 @@ impl Prepared {
             }
             Self::Console { host, path, cookie, form } => {
                 let status = post(host, path, cookie, form.clone()).await?.status();
-                ensure!(status.is_success(), "the console responded {status}");
+                ensure!(status.is_success(), "the console responded with {status}");
                 Ok(())
             }
         }
@@ -222,10 +222,10 @@ async fn console_editor(tenant: &Tenant<'_>) -> Result<Prepared> {
     tenant.client.call("CreateSecret", &secret).await?.success()?;
     let link = tenant.conclave(&["console", "--print"])?;
     let host =
-        link.strip_prefix("http://").and_then(|rest| rest.split('/').next()).context("no link to the console")?;
+        link.strip_prefix("http://").and_then(|rest| rest.split('/').next()).context("no console link was printed")?;
     let (_, query) = link.trim().split_once('?').context("the link has no token")?;
     let signed_in = post(host, "/sign-in", "", format!("do=link&{query}").into()).await?;
-    let cookie = signed_in.headers().get("set-cookie").context("the console has set no cookie")?.to_str()?;
+    let cookie = signed_in.headers().get("set-cookie").context("the console did not set a cookie")?.to_str()?;
     Ok(Prepared::Console {
         host: host.to_owned(),
         path: format!("/{}/secret?name=edited&tab=value", tenant.cluster.variable("AWS_REGION")?),

@@ -152,7 +152,10 @@ impl Args {
             output: self.output,
         };
         let positive = plan.clients.iter().chain(&plan.value_bytes).chain([&plan.pairs, &plan.secrets]);
-        ensure!(positive.copied().min() > Some(0) && !plan.run.is_zero(), "every number is at least one");
+        ensure!(
+            positive.copied().min() > Some(0) && !plan.run.is_zero(),
+            "all counts, sizes and durations must be at least 1"
+        );
         Ok(plan)
     }
 }

@@ -145,7 +145,7 @@ pub(crate) async fn drive(
                         // Retry while filling the cluster, because the leader may have changed.
                         _ if attempt < attempts => tokio::time::sleep(FILL_PAUSE).await,
                         Ok(Err(error)) => seen.fail(format!("{error:#}")),
-                        Err(_) => seen.fail("no answer in time".to_owned()),
+                        Err(_) => seen.fail("request timed out".to_owned()),
                     }
                 }
             }

@@ -98,7 +98,7 @@ impl EtcdCluster {
     pub(crate) async fn ready(&self) -> Result<()> {
         for number in 0..self.members.len() {
             let client = self.client(number)?;
-            until_async("etcd to take a write", PATIENCE, async || {
+            until_async("etcd to accept a write", PATIENCE, async || {
                 let mut client = client.clone();
                 let put = client.put("ready".to_owned(), Arc::from("1"));
                 let asked = tokio::time::timeout(Duration::from_secs(1), put).await;
@@ -116,7 +116,7 @@ impl Drop for EtcdCluster {
             process::signal(member.server.id(), Signal::TERM);
         }
         for member in &mut self.members {
-            let _in_vain = until("the end of etcd", STOP_TIMEOUT, || Ok(member.server.try_wait()?));
+            let _in_vain = until("etcd to exit", STOP_TIMEOUT, || Ok(member.server.try_wait()?));
             let _gone = member.server.kill();
             let _reaped = member.server.wait();
         }

@@ -61,19 +61,20 @@ pub(crate) async fn run(args: &MonitoringArgs) -> Result<()> {
             for _lead_then_measured in 0..2 {
                 let time = Extent::During(COUNT_EVERY);
                 let run = driver::drive(&mut contestants[which], Operation::Get, &order(), &value, time).await?;
-                ensure!(run.errors == 0, "a get has failed: {:?}", run.first_error);
+                ensure!(run.errors == 0, "a get failed: {:?}", run.first_error);
                 figures[which] = (run.per_second, run.server_cpu_us);
             }
         }
         progress(format_args!("  without: {:.0}/s, with: {:.0}/s", figures[0].0, figures[1].0))?;
         pairs.push(figures);
     }
-    ensure!(is_alarmed(monitored).await?, "no alarm has seen the gets");
+    ensure!(is_alarmed(monitored).await?, "the gets did not trigger any alarm");
 
-    let median = |of: fn(&[(f64, f64); 2]) -> f64| report::median(pairs.iter().map(of)).context("there are no pairs");
+    let median =
+        |of: fn(&[(f64, f64); 2]) -> f64| report::median(pairs.iter().map(of)).context("no pairs were measured");
     scale_report::show(&format!(
-        "gets with metrics and {} alarms, of those without: {:.3} (median of pairs)\n\
-         CPU of the servers for a get, medians: {:.1} us without, {:.1} us with them\n",
+        "get throughput with metrics and {} alarms, relative to without: {:.3} (median of pairs)\nmedian server CPU \
+         per get: {:.1} us without, {:.1} us with\n",
         args.alarms,
         median(|[without, with]| with.0 / without.0)?,
         median(|[without, _]| without.1)?,

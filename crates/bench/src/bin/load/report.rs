@@ -55,7 +55,7 @@ pub(crate) fn table(cell: &Cell) -> String {
 fn write_table(text: &mut String, cell: &Cell) -> std::fmt::Result {
     writeln!(
         text,
-        "\n{} B, {} clients, {} secrets, runs of {} s, three nodes each, {} CPUs for all of it",
+        "\n{} B, {} clients, {} secrets, {} s per run, three nodes each, {} CPUs in total",
         cell.value_bytes,
         cell.clients,
         cell.secrets,
@@ -125,7 +125,7 @@ fn write_table(text: &mut String, cell: &Cell) -> std::fmt::Result {
         }
     }
     let (conclave, etcd) = (cell.puts.conclave.turns(), cell.puts.etcd.turns());
-    writeln!(text, "puts until the end: conclave {conclave}, etcd {etcd}")?;
+    writeln!(text, "total puts: conclave {conclave}, etcd {etcd}")?;
     for measured in &cell.operations {
         let runs = || measured.pairs.iter().flat_map(|pair| &pair.runs);
         let sync = median(measured.pairs.iter().map(sync_ms)).unwrap_or_default();
@@ -138,7 +138,7 @@ fn write_table(text: &mut String, cell: &Cell) -> std::fmt::Result {
             measured.discarded
         )?;
         if let Some(error) = runs().find_map(|run| run.first_error.as_ref()) {
-            writeln!(text, "{}: the first error: {error}", measured.operation.name())?;
+            writeln!(text, "{}: first error: {error}", measured.operation.name())?;
         }
     }
     Ok(())

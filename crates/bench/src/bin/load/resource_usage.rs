@@ -63,7 +63,8 @@ pub(crate) fn cpus() -> usize {
 
 /// Returns the total resident bytes of `pids`.
 pub(crate) fn resident(pids: &[u32]) -> Result<u64> {
-    let kibibytes = |pid: &u32| field(&format!("/proc/{pid}/status"), "VmRSS:").context("a process without memory");
+    let kibibytes =
+        |pid: &u32| field(&format!("/proc/{pid}/status"), "VmRSS:").context("cannot read VmRSS of a process");
     Ok(pids.iter().map(kibibytes).sum::<Result<u64>>()? << 10)
 }
 

@@ -238,7 +238,7 @@ impl Load {
                 let run = driver::drive(contestant, operation, &order, &self.value, Extent::During(time)).await?;
                 ensure!(
                     operation != Operation::Put || order.turns() / self.secrets + 3 < limits::VERSIONS_PER_SECRET,
-                    "the secrets have no room for more versions: take fewer or shorter runs"
+                    "the secrets have reached their version limit: use fewer or shorter runs"
                 );
                 if pair > 0 {
                     shown(contestant.front, operation, &run)?;
@@ -293,7 +293,7 @@ async fn restart(cluster: &Cluster, load: &Load) -> Result<(Duration, Duration)>
     let alone = began.elapsed();
     finished(start).await?;
     cluster.settled().await?;
-    progress(format_args!("  start of all: {all:.2?}, of one: {alone:.2?}"))?;
+    progress(format_args!("  restart of all nodes: {all:.2?}, of one node: {alone:.2?}"))?;
     Ok((all, alone))
 }
 
@@ -326,7 +326,7 @@ async fn etcd_restart(etcd: &mut crate::etcd::EtcdCluster, load: &Load) -> Resul
     etcd.start_again(&[0])?;
     first_get(vec![Way::etcd(etcd.client(0)?)], load).await?;
     let alone = began.elapsed();
-    progress(format_args!("  start of all of etcd: {all:.2?}, of one: {alone:.2?}"))?;
+    progress(format_args!("  restart of all etcd members: {all:.2?}, of one member: {alone:.2?}"))?;
     Ok((all, alone))
 }
 
@@ -346,7 +346,7 @@ async fn first_get(ways: Vec<Way>, load: &Load) -> Result<()> {
         });
     }
     let first = tokio::time::timeout(START_TIMEOUT, attempts.join_next()).await;
-    first.context("nobody answers after the start")?.context("there is nobody to ask")??;
+    first.context("no node served a get after the restart")?.context("there are no clients")??;
     Ok(())
 }
 
@@ -388,7 +388,7 @@ fn size(text: &str) -> Result<usize, String> {
     };
     let count = digits.parse::<usize>().ok().and_then(|count| count.checked_mul(unit));
     let count = count.filter(|count| (1..=MOST_SECRETS).contains(count));
-    count.ok_or_else(|| format!("not a number from 1 to {MOST_SECRETS}, as 500, 1k or 1M"))
+    count.ok_or_else(|| format!("expected a number from 1 to {MOST_SECRETS}, such as 500, 1k or 1M"))
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ const LINES: [Line; 23] = [
 
 pub(crate) fn table(size: &Size) -> String {
     let head = format!(
-        "\n{} secrets of {} B, 64 clients, three nodes each, {} CPUs for all of it\n{:<36} {:>10} {:>10} {:>7}\n",
+        "\n{} secrets of {} B, 64 clients, three nodes each, {} CPUs in total\n{:<36} {:>10} {:>10} {:>7}\n",
         size.secrets,
         size.value_bytes,
         resource_usage::cpus(),
@@ -70,7 +70,7 @@ pub(crate) fn table(size: &Size) -> String {
         format!("{name:<36} {:>10} {:>10} {:>7}\n", show(ours, *digits), show(theirs, *digits), show(ratio, 2))
     });
     let errors = format!("errors: conclave {}, etcd {}\n", errors(Some(&size.conclave)), errors(size.etcd.as_ref()));
-    let per_secret = format!("resident bytes a secret, started again: {:.0}\n", per_secret(size));
+    let per_secret = format!("resident bytes per secret after restart: {:.0}\n", per_secret(size));
     head + &lines.collect::<String>() + &per_secret + &errors
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn verdict(sizes: &[Size]) -> String {
         };
     }
     if let Some(ratio) = start_ratio(sizes) {
-        text += &judged("start with the most secrets / etcd's", ratio, ratio <= START_BAR, "at most", START_BAR);
+        text += &judged("startup with the most secrets / etcd's", ratio, ratio <= START_BAR, "at most", START_BAR);
     }
     text
 }

@@ -115,7 +115,7 @@ async fn http(clusters: &Clusters, clients: usize) -> Result<Contestant> {
 async fn fill(mut contestant: Contestant, secrets: usize, value: &Arc<str>) -> Result<()> {
     let order = Arc::new(Order::new(secrets));
     let run = driver::drive(&mut contestant, Operation::Create, &order, value, Extent::Once).await?;
-    ensure!(run.errors == 0, "{} could not be filled: {:?}", contestant.front.name(), run.first_error);
+    ensure!(run.errors == 0, "failed to fill {}: {:?}", contestant.front.name(), run.first_error);
     shown(contestant.front, Operation::Create, &run)
 }
 
@@ -140,7 +140,7 @@ impl Bench<'_> {
                 continue;
             }
             discarded += 1;
-            progress(format_args!("discarded: an fdatasync takes {:?}", pair.sync_p50))?;
+            progress(format_args!("pair discarded: fdatasync takes {:?}", pair.sync_p50))?;
         }
         let mut syncs = Vec::new();
         if self.plan.strace && operation == Operation::Put {
@@ -183,8 +183,7 @@ impl Bench<'_> {
         // Allow for the initial version and for one more request in flight.
         ensure!(
             self.puts.conclave.turns() / self.plan.secrets + 2 < limits::VERSIONS_PER_SECRET,
-            "the secrets have no room for more versions: \
-            take more of them (--secrets) or fewer and shorter runs"
+            "the secrets have reached their version limit: increase --secrets, or use fewer or shorter runs"
         );
         Ok(run)
     }
@@ -192,7 +191,6 @@ impl Bench<'_> {
 
 fn shown(front: Front, operation: Operation, run: &Run) -> Result<()> {
     let (name, rate, p99) = (front.name(), run.per_second, run.p99_ms);
-    let failed =
-        run.first_error.as_ref().map_or_else(String::new, |e| format!(", {} errors, the first: {e}", run.errors));
+    let failed = run.first_error.as_ref().map_or_else(String::new, |e| format!(", {} errors, first: {e}", run.errors));
     progress(format_args!("  {} {name}: {rate:.0}/s, p99 {p99:.1} ms{failed}", operation.name()))
 }

@@ -70,11 +70,11 @@ pub(crate) async fn run(args: &SessionArgs) -> Result<()> {
             ratios.push(session / long_term);
         }
     }
-    let median = |figures: Vec<f64>| report::median(figures.into_iter()).context("there are no pairs");
+    let median = |figures: Vec<f64>| report::median(figures.into_iter()).context("no pairs were measured");
     let [long_term, session] = cpu;
     scale_report::show(&format!(
-        "gets in a session, of those with a long-term key: {:.1} % (median of pairs)\n\
-         CPU of the servers for a get, medians: {:.1} us with a long-term key, {:.1} us in a session\n",
+        "get throughput with a session, relative to a long-term key: {:.1} % (median of pairs)\nmedian server CPU \
+         per get: {:.1} us with a long-term key, {:.1} us with a session\n",
         median(ratios)? * 100.0,
         median(long_term)?,
         median(session)?

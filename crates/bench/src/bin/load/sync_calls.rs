@@ -41,7 +41,7 @@ impl SyncCount {
     /// Detaches and returns the number of calls.
     pub(crate) fn finish(mut self) -> Result<u64> {
         signal(self.strace.id(), Signal::INT);
-        until("the end of strace", PATIENCE, || Ok(self.strace.try_wait()?))?;
+        until("strace to exit", PATIENCE, || Ok(self.strace.try_wait()?))?;
         Ok(calls(&fs::read_to_string(self.summary.path())?))
     }
 }

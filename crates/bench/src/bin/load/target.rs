@@ -197,14 +197,14 @@ impl GrpcWay {
             Operation::Put => drop(client.put_secret_value(requests::put_secret_value(&name, &token(), value)).await?),
             Operation::Get => get(client, &name, value).await?,
             Operation::GetByArn => {
-                let arn = self.arns.get(secret).context("the ARN of a secret is not known")?;
+                let arn = self.arns.get(secret).context("the secret's ARN is unknown")?;
                 get(client, arn, value).await?;
             }
             Operation::ListByPrefix => {
                 let found = client.list_secrets(list_by_prefix(&family(secret))).await?.into_inner();
                 let (first, listed) = (secret - secret % FAMILY, found.secret_list.len());
                 ensure!(found.next_token.is_none(), "a listing of {FAMILY} secrets has a second page");
-                ensure!(listed == FAMILY.min(self.arns.len() - first), "{listed} secrets are listed");
+                ensure!(listed == FAMILY.min(self.arns.len() - first), "unexpected number of secrets listed: {listed}");
             }
         }
         Ok(())
@@ -213,7 +213,7 @@ impl GrpcWay {
 
 async fn get(client: &mut SecretsClient<Channel>, id: &str, value: &str) -> Result<()> {
     let found = client.get_secret_value(requests::secret_value(id, None)).await?.into_inner();
-    ensure!(found.secret_string.as_deref().map(str::len) == Some(value.len()), "the answer has another value");
+    ensure!(found.secret_string.as_deref().map(str::len) == Some(value.len()), "the response has the wrong value");
     Ok(())
 }
 
@@ -278,7 +278,7 @@ pub(crate) async fn arns(cluster: &Cluster, secrets: usize) -> Result<Arc<[Strin
         }
     }
     let arns = (0..secrets).map(|secret| by_name.remove(&name(secret))).collect::<Option<Vec<_>>>();
-    Ok(arns.context("a secret is not listed")?.into())
+    Ok(arns.context("a secret is missing from the listing")?.into())
 }
 
 /// Generates a ClientRequestToken, as the SDKs do.

@@ -84,8 +84,9 @@ async fn main() -> Result<()> {
 }
 
 fn measure(task: &Task) -> Result<()> {
-    ensure!(rustix::process::geteuid().is_root(), "only root may make network namespaces");
-    let binary = std::env::var_os("CONCLAVE_BIN").context("CONCLAVE_BIN does not name the server")?;
+    ensure!(rustix::process::geteuid().is_root(), "creating network namespaces requires root");
+    let binary =
+        std::env::var_os("CONCLAVE_BIN").context("CONCLAVE_BIN must be set to the path of the server binary")?;
     let lab = Lab::start(binary.into(), NODES)?;
     std::thread::sleep(CALM);
     match task {
@@ -99,7 +100,7 @@ fn measure(task: &Task) -> Result<()> {
 
 fn minority(lab: &Lab, cut: Duration) -> Result<()> {
     let leader = lab.leader()?;
-    let companion = lab.ids().find(|id| *id != leader).context("a cluster of one")?;
+    let companion = lab.ids().find(|id| *id != leader).context("the cluster has only one node")?;
     let total = (CALM + cut * 2).as_secs().to_string();
     let mut looks = Vec::new();
     for id in lab.ids() {
@@ -114,12 +115,12 @@ fn minority(lab: &Lab, cut: Duration) -> Result<()> {
     let healed = now_ms()?;
     lab.heal(&[leader, companion])?;
 
-    show(format_args!("node {leader} led; it and node {companion} are cut off for {} s", cut.as_secs()))?;
+    show(format_args!("leader {leader} and node {companion} were partitioned for {} s", cut.as_secs()))?;
     for (id, looked) in looks {
         let since = |at: u64| match at {
             at if at < began => "before".to_owned(),
-            at if at < healed => format!("{:.1} s after the cut", seconds(at - began)),
-            at => format!("{:.1} s after the healing", seconds(at - healed)),
+            at if at < healed => format!("{:.1} s after the partition", seconds(at - began)),
+            at => format!("{:.1} s after healing", seconds(at - healed)),
         };
         let changes = looked.lines()?.into_iter().map(|(at, answer)| format!("{answer} ({})", since(at)));
         show(format_args!("node {id}: {}", changes.collect::<Vec<_>>().join(", ")))?;
@@ -149,15 +150,15 @@ fn slow_leader(lab: &Lab, round_trip: Duration, part: Duration) -> Result<()> {
         }
     }
     let normal = normal / part.as_secs();
-    show(format_args!("node {leader} led; its round trip is {} ms from second 0 on", round_trip.as_millis()))?;
-    show(format_args!("writes a second before: {normal}"))?;
+    show(format_args!("leader {leader} has a round-trip time of {} ms from second 0", round_trip.as_millis()))?;
+    show(format_args!("writes/s before the delay: {normal}"))?;
     let counts: Vec<String> = later.values().map(u64::to_string).collect();
-    show(format_args!("writes in each second after: {}", counts.join(" ")))?;
+    show(format_args!("writes in each second with the delay: {}", counts.join(" ")))?;
     match later.iter().find(|(_, count)| **count * 2 >= normal) {
-        Some((second, _)) => show(format_args!("half of the rate before is reached in second {second}"))?,
-        None => show("half of the rate before is not reached")?,
+        Some((second, _)) => show(format_args!("throughput reached half of the baseline in second {second}"))?,
+        None => show("throughput never reached half of the baseline")?,
     }
-    show(format_args!("node {} leads", lab.leader()?))
+    show(format_args!("the leader is now node {}", lab.leader()?))
 }
 
 /// Creates secrets with [`WRITERS`] clients per endpoint, each pinned to that node.
@@ -201,7 +202,7 @@ async fn show_changes(channel: Channel) -> Result<()> {
         let answer = tokio::time::timeout(LOOK_TIMEOUT, testkit::http_get(channel.clone(), "/readyz")).await;
         let answer = match answer {
             Ok(Ok((status, body))) => format!("{} {}", status.as_u16(), body.trim_end()),
-            Ok(Err(_)) | Err(_) => "no answer".to_owned(),
+            Ok(Err(_)) | Err(_) => "no response".to_owned(),
         };
         if before.as_ref() != Some(&answer) {
             show(format_args!("{} {answer}", now_ms()?))?;
@@ -219,7 +220,7 @@ struct Recorded {
 
 fn start(mut command: Command) -> Result<Recorded> {
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
-    let output = child.stdout.take().context("a program without output")?;
+    let output = child.stdout.take().context("the child process has no stdout")?;
     let lines = std::thread::spawn(move || BufReader::new(output).lines().collect());
     Ok(Recorded { child, lines })
 }
@@ -230,7 +231,7 @@ impl Recorded {
         let lines = self.lines.join().map_err(|_| anyhow!("the reader panicked"))??;
         self.child.wait()?;
         let timed = |line: String| {
-            let (at, rest) = line.split_once(' ').context("a line without a time")?;
+            let (at, rest) = line.split_once(' ').context("a line has no timestamp")?;
             anyhow::Ok((at.parse::<u64>()?, rest.to_owned()))
         };
         lines.into_iter().map(timed).collect()

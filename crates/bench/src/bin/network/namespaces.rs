@@ -124,7 +124,7 @@ impl Lab {
         until("a leader", PATIENCE, || {
             // The command fails while there is no quorum.
             let Ok(status) = self.status() else { return Ok(None) };
-            let nodes = status["nodes"].as_array().context("a status without nodes")?;
+            let nodes = status["nodes"].as_array().context("the status has no nodes")?;
             Ok(nodes.iter().find(|node| node["role"] == "leader").and_then(|node| node["id"].as_u64()))
         })
     }
@@ -156,12 +156,12 @@ impl Lab {
         let mut switch = self.command_in("hub", Path::new("vde_switch"));
         switch.args(["--daemon", "--hub", "--tap", NEAR, "--sock", &socket]);
         let status = switch.stdin(Stdio::null()).stdout(log()?).stderr(log()?).status()?;
-        ensure!(status.success(), "vde_switch ended with {status}");
+        ensure!(status.success(), "vde_switch exited with {status}");
         let filter = format!("sleep infinity | wirefilter -v {socket}:tap://{FAR} -d {}", one_way.as_millis());
         let mut wire = self.command_in("hub", Path::new("setsid"));
         wire.args(["-f", "sh", "-c", &filter]).stdin(Stdio::null()).stdout(log()?).stderr(log()?);
         let status = wire.status()?;
-        ensure!(status.success(), "wirefilter ended with {status}");
+        ensure!(status.success(), "wirefilter exited with {status}");
         self.plug(id, SLOW)
     }
 
@@ -200,7 +200,8 @@ impl Lab {
 
     fn ip(&self, arguments: &[&str]) -> Result<()> {
         let mut ip = Program::new("ip", self.dir.path()).command();
-        let output = ip.env("PATH", SEARCH_PATH).args(arguments).output().context("`ip` of iproute2 is missing")?;
+        let output =
+            ip.env("PATH", SEARCH_PATH).args(arguments).output().context("cannot run `ip`; install iproute2")?;
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "ip {}: {errors}", arguments.join(" "));
         Ok(())

@@ -55,8 +55,8 @@ pub(super) async fn run() -> Result<()> {
     call(&cluster, SECRETS..SECRETS + deletions, delete).await?;
     let Told { changed, resets } = catch_up(&cluster, &mut request).await?;
     let is_all = changed.into_iter().collect::<BTreeSet<_>>() == (0..SECRETS).map(name).collect();
-    ensure!(is_all, "after a reset the watcher does not know exactly the secrets that are there");
-    say(format_args!("{deletions} deletions later: {resets} resets, then the {SECRETS} secrets that are there"))?;
+    ensure!(is_all, "after a reset, the watcher's secrets differ from the stored ones");
+    say(format_args!("{deletions} deletions later: {resets} resets, followed by the {SECRETS} existing secrets"))?;
     drop(cluster);
     slow_watcher().await
 }
@@ -91,8 +91,8 @@ async fn slow_watcher() -> Result<()> {
         events += 1;
     }
     say(format_args!(
-        "{FLOOD} changes of one secret: the node grew by {watched:.1} MB with a slow watcher, and by {alone:.1} MB \
-         without. The newest change came {events} events later"
+        "{FLOOD} changes to one secret: the node grew by {watched:.1} MB with a slow watcher and by {alone:.1} MB \
+         without. The latest change arrived {events} events later"
     ))
 }
 
@@ -106,7 +106,7 @@ async fn catch_up(cluster: &Cluster, request: &mut WatchSecretsRequest) -> Resul
     let mut stream = cluster.secrets(1)?.watch_secrets(request.clone()).await?.into_inner();
     let mut told = Told::default();
     loop {
-        let message = stream.message().await?.context("a watch has ended")?;
+        let message = stream.message().await?.context("the watch stream closed")?;
         request.after_index = Some(message.index);
         if !message.history.is_empty() {
             request.history = message.history;

@@ -78,7 +78,7 @@ async fn run(args: &Args) -> Result<()> {
     if let Some(Other::Behind) = args.other {
         return Box::pin(lagging::run()).await;
     }
-    ensure!(args.clients <= args.watchers, "--clients is more than --watchers: each client needs a secret");
+    ensure!(args.clients <= args.watchers, "--clients must not exceed --watchers: each client needs its own secret");
     // Each watcher needs a socket in this process.
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
@@ -86,7 +86,7 @@ async fn run(args: &Args) -> Result<()> {
     let cluster = Cluster::start(NODES)?;
     cluster.client()?.set_quota("versions-per-secret", VERSIONS).await?;
     let clients = cluster.ids()?.iter().map(|id| cluster.secrets(*id)).collect::<Result<Vec<_>>>()?;
-    let mut client = clients.first().context("there is no node")?.clone();
+    let mut client = clients.first().context("the cluster has no nodes")?.clone();
     for number in 0..args.watchers {
         let token = Uuid::new_v4().to_string();
         client.create_secret(requests::create_secret(&name(number), &token, "v")).await?;
@@ -124,7 +124,7 @@ async fn run(args: &Args) -> Result<()> {
     }
 
     let (ratio, told) = (quantile(ratios, 50), quantile(told, 99));
-    let verdict = |is_good: bool| if is_good { "" } else { "  BEYOND THE BAR" };
+    let verdict = |is_good: bool| if is_good { "" } else { "  MISSED TARGET" };
     let mut out = std::io::stdout().lock();
     writeln!(
         out,
@@ -134,16 +134,16 @@ async fn run(args: &Args) -> Result<()> {
     writeln!(out, "{:<40} {:>8.0} /s", "puts without watchers", quantile(usual, 50))?;
     writeln!(
         out,
-        "{:<40} {:>8.0} /s, {ratio:.3} of that (bar {RATE_BAR}){}",
-        "puts to secrets with a watcher each",
+        "{:<40} {:>8.0} /s, {ratio:.3} of baseline (target {RATE_BAR}){}",
+        "puts with one watcher per secret",
         quantile(watched, 50),
         verdict(ratio >= RATE_BAR)
     )?;
-    writeln!(out, "{:<40} {:>8.1} ms (p99)", "a put without watchers", quantile(done, 99))?;
+    writeln!(out, "{:<40} {:>8.1} ms (p99)", "put latency without watchers", quantile(done, 99))?;
     writeln!(
         out,
-        "{:<40} {told:>8.1} ms (p99, bar {TOLD_BAR}){}",
-        "until the watchers of one secret know",
+        "{:<40} {told:>8.1} ms (p99, target {TOLD_BAR}){}",
+        "notification latency, one shared secret",
         verdict(told <= TOLD_BAR)
     )?;
     Ok(())
@@ -218,8 +218,8 @@ impl Watchers {
     async fn told(&mut self) -> Result<Vec<Instant>> {
         let mut times = Vec::new();
         for _ in 0..self.count {
-            let told = timeout(PATIENCE, self.told.recv()).await.context("a watcher is not told of a change")?;
-            times.push(told.context("all watches have ended")?);
+            let told = timeout(PATIENCE, self.told.recv()).await.context("a watcher was not notified of a change")?;
+            times.push(told.context("all watch streams closed")?);
         }
         Ok(times)
     }
@@ -234,7 +234,7 @@ async fn follow(mut stream: Streaming<WatchSecretsResponse>, tell: UnboundedSend
 }
 
 async fn next(stream: &mut Streaming<WatchSecretsResponse>) -> Result<Event> {
-    stream.message().await?.and_then(|message| message.event).context("a watch has ended")
+    stream.message().await?.and_then(|message| message.event).context("the watch stream closed")
 }
 
 fn ms(time: Duration) -> f64 {

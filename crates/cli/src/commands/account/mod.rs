@@ -35,7 +35,7 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
                 });
                 output.print(&json, |out| {
                     writeln!(out, "account {}", made.account_id)?;
-                    writeln!(out, "root access key, shown this once:")?;
+                    writeln!(out, "root access key (shown only once):")?;
                     writeln!(out, "  AWS_ACCESS_KEY_ID={}", made.access_key_id)?;
                     writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", made.secret_access_key)
                 })
@@ -67,7 +67,7 @@ pub(crate) fn run(command: AccountCommand, output: Output) -> anyhow::Result<()>
 async fn may_be_a_second_one(name: &str, accounts: &Accounts) -> anyhow::Result<()> {
     let listed = list(accounts).await?;
     match listed.iter().find(|account| account.name == name && account.status == OPEN) {
-        Some(there) => prompt::confirm(&format!("Account {} is called {name} already.", there.account_id), "create"),
+        Some(there) => prompt::confirm(&format!("Account {} is already named {name}.", there.account_id), "create"),
         None => Ok(()),
     }
 }
@@ -88,8 +88,8 @@ fn only_one_called(name: &str, listed: &[Account]) -> Result<String, String> {
         .collect();
     match called[..] {
         [id] => Ok(id.to_owned()),
-        [] => Err(format!("no account is called {name}: `conclave account list` shows them")),
-        _ => Err(format!("several accounts are called {name}: say which one by its id, {}", called.join(" or "))),
+        [] => Err(format!("no account is named {name}: see `conclave account list`")),
+        _ => Err(format!("several accounts are named {name}: specify one by ID, {}", called.join(" or "))),
     }
 }
 

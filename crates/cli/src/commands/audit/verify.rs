@@ -86,7 +86,7 @@ fn offline(copy: &Path, args: &VerifyArgs, open: OpenBarrier) -> anyhow::Result<
     let anchors = match &args.anchors {
         Some(path) => anchors(&read_text(path)?, &barrier).with_context(|| path.display().to_string())?,
         None => {
-            warn("without --anchors, a chain that was rewritten or cut off cannot be detected");
+            warn("without --anchors, a chain that was rewritten or truncated cannot be detected");
             Vec::new()
         }
     };
@@ -103,14 +103,14 @@ fn offline(copy: &Path, args: &VerifyArgs, open: OpenBarrier) -> anyhow::Result<
 /// Creates a file with mode 0600. Fails if it already exists.
 fn new_file(path: &Path) -> anyhow::Result<File> {
     let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-    opened.with_context(|| format!("cannot make {}", path.display()))
+    opened.with_context(|| format!("cannot create {}", path.display()))
 }
 
 /// Parses the output of `conclave audit anchors`, as text or JSON. Every line must have a valid signature.
 fn anchors(text: &str, barrier: &Barrier) -> anyhow::Result<Vec<Anchor>> {
     let lines: Vec<String> = if text.trim_start().starts_with('{') {
         let mut document: Value = serde_json::from_str(text).context("it is not valid JSON")?;
-        serde_json::from_value(document["anchors"].take()).context("it has no list `anchors`")?
+        serde_json::from_value(document["anchors"].take()).context("it has no `anchors` list")?
     } else {
         // Concatenated files can have a byte-order mark in the middle.
         text.replace("\r\n", "\n").split(['\n', '\r']).map(|line| line.replace('\u{feff}', "")).collect()
@@ -123,7 +123,7 @@ fn anchors(text: &str, barrier: &Barrier) -> anyhow::Result<Vec<Anchor>> {
 }
 
 fn anchor(line: &str, barrier: &Barrier) -> anyhow::Result<Anchor> {
-    let malformed = || anyhow::anyhow!("not an anchor, which has {ANCHOR_WORDS} words and starts with {ANCHOR}");
+    let malformed = || anyhow::anyhow!("not a valid anchor: expected {ANCHOR_WORDS} words, starting with {ANCHOR}");
     let words: Vec<&str> = line.split_whitespace().collect();
     let [ANCHOR, cluster, node, sequence, hash, at, term, _, signature] = words[..] else { return Err(malformed()) };
     let parse = || {
@@ -134,7 +134,7 @@ fn anchor(line: &str, barrier: &Barrier) -> anyhow::Result<Anchor> {
     let (anchor, cluster, term, signature) = parse().ok_or_else(malformed)?;
     anyhow::ensure!(cluster == barrier.cluster(), "the anchor belongs to another cluster, {cluster}");
     let key = barrier.public_key(term);
-    let key = key.with_context(|| format!("it is signed with barrier term {term}, which the keyring does not have"))?;
+    let key = key.with_context(|| format!("it is signed with barrier key term {term}, which is not in the keyring"))?;
     let signed = words[..ANCHOR_WORDS - 3].join(" ");
     anyhow::ensure!(key.has_signed(signed.as_bytes(), &signature), "the signature of the anchor is invalid");
     Ok(anchor)
@@ -171,7 +171,7 @@ fn verdict(nodes: &[NodeTrail], has_anchors_file: bool, allow_known_gaps: bool) 
     if allow_known_gaps || chains().all(|chain| chain.fault.is_none()) {
         return Ok(());
     }
-    warn("the audit trail is intact except for known gaps, which a restore has recorded. See --allow-known-gaps");
+    warn("the audit trail is intact except for known gaps recorded by a restore. See --allow-known-gaps");
     Err(Different.into())
 }
 
@@ -188,7 +188,7 @@ fn lines(out: &mut dyn Write, node: &NodeTrail) -> std::io::Result<()> {
     };
     for TrailChain { node, first, last, anchors, fault } in chains {
         if *last > 0 && fault.as_ref().is_none_or(is_known_gap) {
-            writeln!(out, "node {id}: records {first} to {last} of node {node} are good, with {anchors} anchors")?;
+            writeln!(out, "node {id}: records {first} to {last} of node {node} are intact, with {anchors} anchors")?;
         }
         match fault {
             None => {}

@@ -69,7 +69,9 @@ pub fn unseal(backup: &BackupHeader, providers: &[&dyn RootKeyProvider]) -> anyh
         UnsealError::NoProvider { configured, .. } if !configured.is_empty() => {
             anyhow::Error::msg(does_not_open(&configured[0], backup))
         }
-        _ => anyhow::anyhow!("{}. The backup opens with {}", with_causes(&error), opens_with(&backup.keyring)),
+        _ => {
+            anyhow::anyhow!("{}. The backup can be unsealed with {}", with_causes(&error), opens_with(&backup.keyring))
+        }
     })
 }
 
@@ -89,6 +91,10 @@ fn shares(keyring: &Keyring) -> anyhow::Result<Shamir> {
         let number = shares.len() + 1;
         shares.push(Share::parse(&share).map_err(|error| anyhow::anyhow!("share {number}: it {error}"))?);
     }
-    anyhow::ensure!(!shares.is_empty(), "no share is given. The backup opens with {}", opens_with(keyring));
+    anyhow::ensure!(
+        !shares.is_empty(),
+        "no shares were provided. The backup can be unsealed with {}",
+        opens_with(keyring)
+    );
     Ok(Shamir::from_shares(shares, None)?)
 }

@@ -74,7 +74,7 @@ async fn create(client: &Client, place: Option<Place>, output: Output) -> anyhow
     let Some(place) = place else {
         let made = to_stdout(backup, &progress).await?;
         drop(progress);
-        let text = made.lines(secrets, began.elapsed(), "written to its end").join("\n");
+        let text = made.lines(secrets, began.elapsed(), "fully written").join("\n");
         // Stdout carries the backup, so report on stderr.
         note(&text);
         return Ok(());
@@ -83,7 +83,7 @@ async fn create(client: &Client, place: Option<Place>, output: Output) -> anyhow
     drop(progress);
     let (made, took) = (Made { name, header, bytes: sum.bytes }, began.elapsed());
     output.print(&made.json(secrets, took), |out| {
-        made.lines(secrets, took, "read back").iter().try_for_each(|line| writeln!(out, "{line}"))
+        made.lines(secrets, took, "verified").iter().try_for_each(|line| writeln!(out, "{line}"))
     })
 }
 
@@ -102,7 +102,7 @@ fn pieces(backup: Backup) -> Pieces {
 
 /// Reports bytes written, and announces verification after the last chunk.
 fn with_progress(pieces: Pieces, progress: &Progress) -> Pieces {
-    let (meter, announce) = (progress.meter().clone(), progress.deferred_phase("reading it back"));
+    let (meter, announce) = (progress.meter().clone(), progress.deferred_phase("verifying the backup"));
     let end = stream::poll_fn(move |_| {
         announce();
         Poll::Ready(None)
@@ -122,7 +122,7 @@ impl Made {
         let (size, took) = (size(*bytes), time(took));
         [
             format!("{name}: {secrets} secrets, {size}, log index {}, {took}, {end}", header.index),
-            format!("opens with: {}", opens_with(&header.keyring)),
+            format!("decrypts with: {}", opens_with(&header.keyring)),
         ]
     }
 
@@ -156,9 +156,9 @@ async fn to_stdout(mut backup: Backup, progress: &Progress) -> anyhow::Result<Ma
     out.flush()?;
     // The last chunk is the file trailer, which ends with the hash of all preceding bytes.
     let end = last.len().checked_sub(32).filter(|_| last.len() == BACKUP_END_BYTES);
-    let (before, told) = last.split_at(end.context("the backup is cut short")?);
+    let (before, told) = last.split_at(end.context("the backup is truncated")?);
     hash.update(before);
-    anyhow::ensure!(hash.finalize()[..] == *told, "the backup was damaged on its way");
+    anyhow::ensure!(hash.finalize()[..] == *told, "the backup was corrupted in transit");
     let header = header.context("the backup is empty")?;
     Ok(Made { name: BackupName::of(&header), header, bytes })
 }
@@ -171,7 +171,7 @@ fn read(backup: OpenBackup, barrier: Option<Arc<Barrier>>) -> anyhow::Result<(Ba
         secrets += u64::from(key.kind == RecordKind::Secret);
         ControlFlow::Continue(())
     })?;
-    Ok((checked.context("the backup was not read to its end")?.sum, Some(secrets)))
+    Ok((checked.context("the backup was not read completely")?.sum, Some(secrets)))
 }
 
 async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Output) -> anyhow::Result<()> {
@@ -202,13 +202,13 @@ async fn check(file: &str, opening: OpeningArgs, store: &StoreArgs, output: Outp
     output.print(&json, |out| {
         let (cluster, epoch, index) = (BackupName::short(header.cluster), header.founding.epoch, header.index);
         let (size, at) = (size(sum.bytes), told_time(header.at));
-        writeln!(out, "cluster {cluster}, epoch {epoch}, log index {index}, {at}: {size}, whole")?;
+        writeln!(out, "cluster {cluster}, epoch {epoch}, log index {index}, {at}: {size}, intact")?;
         if let Some(full) = &full {
-            writeln!(out, "an increment to {full}, which is whole too")?;
+            writeln!(out, "incremental backup based on {full}, which is also intact")?;
         }
         match secrets {
-            Some(secrets) => writeln!(out, "opens, digest right; {secrets} secrets"),
-            None => writeln!(out, "not opened. It opens with: {opens_with}"),
+            Some(secrets) => writeln!(out, "decrypted, digest verified; {secrets} secrets"),
+            None => writeln!(out, "not decrypted. It decrypts with: {opens_with}"),
         }
     })
 }
@@ -255,7 +255,7 @@ fn list(rows: Vec<Row>, output: Output) -> anyhow::Result<()> {
     let json: Vec<Value> = rows.iter().map(json).collect();
     let cells = |Row { name, facts }: &Row| match facts {
         Ok(facts) => {
-            let remark = if facts.is_whole { "" } else { "cut short: it is no backup" };
+            let remark = if facts.is_whole { "" } else { "truncated: not a usable backup" };
             [name.clone(), told_time(facts.at), size(facts.bytes), remark.to_owned()]
         }
         Err(error) => [name.clone(), "-".to_owned(), "-".to_owned(), format!("unreadable: {error}")],
@@ -277,7 +277,7 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     let backup = BackupReader::begin(BufReader::with_capacity(READ_BYTES, opened));
     let backup = backup.with_context(|| file.display().to_string())?;
     let answer = client.backups().rewrap_backup(RewrapBackupRequest { front: backup.front() }).await?;
-    let keyring = Keyring::decode(&answer.keyring).context("the cluster's keyring cannot be read")?;
+    let keyring = Keyring::decode(&answer.keyring).context("cannot decode the cluster's keyring")?;
     let (day, opens_with) = (date(backup.header().at), opens_with(&keyring));
     let pieces = backup.rewrapped(keyring)?.map(|piece| piece.map(Bytes::from).map_err(|error| error.to_string()));
     let progress = Progress::start();
@@ -286,7 +286,7 @@ async fn rewrap(client: &Client, file: &Path, output: Output) -> anyhow::Result<
     drop(progress);
     let json = json!({ "file": file.display().to_string(), "bytes": sum.bytes, "opens_with": opens_with });
     output.print(&json, |out| {
-        writeln!(out, "{}: the backup of {day} opens with {opens_with}", file.display())?;
-        writeln!(out, "copies of it open as before")
+        writeln!(out, "{}: the backup of {day} now decrypts with {opens_with}", file.display())?;
+        writeln!(out, "other copies of it still decrypt with the old keys")
     })
 }

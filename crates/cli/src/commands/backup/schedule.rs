@@ -20,9 +20,9 @@ use crate::output::format::{size, span, told_time};
 use crate::output::{Output, note};
 use crate::parser::values::age;
 
-const NOT_THERE: &str = "the cluster makes no backups by itself: `conclave backup schedule set` has it do so";
-const KEEP_OUTSIDE: &str = "keep the credentials of the store, and what opens the backups, outside of this cluster as \
-                            well: without it nobody can read them here";
+const NOT_THERE: &str = "no backups are scheduled: run `conclave backup schedule set`";
+const KEEP_OUTSIDE: &str = "keep a copy of the store's credentials and the unseal keys outside this cluster: you will need them to read \
+     the backups if the cluster is lost";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScheduleCommand {
@@ -106,8 +106,9 @@ pub(super) async fn run(command: ScheduleCommand, output: Output) -> anyhow::Res
         ScheduleCommand::Show { connection } => show(&connect(&connection)?, output).await,
         ScheduleCommand::Remove { connection } => {
             connect(&connection)?.backups().remove_backup_schedule(RemoveBackupScheduleRequest {}).await?;
-            output
-                .print(&json!({ "schedule": null }), |out| writeln!(out, "the schedule is gone, and the backups stay"))
+            output.print(&json!({ "schedule": null }), |out| {
+                writeln!(out, "schedule removed; existing backups were kept")
+            })
         }
     }
 }
@@ -124,13 +125,13 @@ fn write(out: &mut dyn Write, schedule: &BackupSchedule, told: &DescribeBackupsR
     let every = schedule.every_seconds.map(|seconds| format!("every {}", span(seconds)));
     let times: Vec<String> = schedule.full.iter().cloned().chain(every).collect();
     writeln!(out, "to      {}", schedule.place)?;
-    writeln!(out, "times   {}", times.join(", and "))?;
-    writeln!(out, "kept    {}", span(schedule.keep_seconds))?;
+    writeln!(out, "runs    {}", times.join(", and "))?;
+    writeln!(out, "keep    {}", span(schedule.keep_seconds))?;
     let BackupStatus { last, failure, overdue } = told.status.clone().unwrap_or_default();
     match last {
         Some(MadeBackup { name, at_ms, secrets, bytes, .. }) => {
             let (at, size) = (told_time(Timestamp::from_millis(at_ms)), size(bytes));
-            writeln!(out, "last    {at}  {name}: {secrets} secrets, {size}, read back")?;
+            writeln!(out, "last    {at}  {name}: {secrets} secrets, {size}, verified")?;
         }
         None => writeln!(out, "last    none yet")?,
     }
@@ -138,9 +139,9 @@ fn write(out: &mut dyn Write, schedule: &BackupSchedule, told: &DescribeBackupsR
         writeln!(out, "failed  {failure}")?;
     }
     if overdue {
-        writeln!(out, "        two backups that were due are missing")?;
+        writeln!(out, "        overdue: two scheduled backups were missed")?;
     }
-    told.kept.iter().try_for_each(|kept| writeln!(out, "{:>6}  open with: {}", kept.count, kept.opens_with))
+    told.kept.iter().try_for_each(|kept| writeln!(out, "{:>6}  decrypt with: {}", kept.count, kept.opens_with))
 }
 
 fn json_of(told: &DescribeBackupsResponse) -> Value {

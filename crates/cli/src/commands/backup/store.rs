@@ -47,7 +47,7 @@ pub fn place(address: &str, options: &StoreArgs) -> anyhow::Result<Place> {
     });
     if credentials.is_none() {
         crate::output::warn(
-            "no access key for the store was found, so requests are unsigned: pass --s3-profile, or set \
+            "no access key found for the object store, so requests are unsigned: pass --s3-profile, or set \
              AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
         );
     }

@@ -98,7 +98,10 @@ pub(crate) async fn show(client: &Client, output: Output) -> anyhow::Result<()> 
     let (all, now) = (client.certificates().await?, SystemTime::now());
     output.print(&all_json(&all), |out| write_all(out, &all))?;
     let ending = all.certificates.iter().filter(|certificate| is_forgotten(certificate, now)).count();
-    anyhow::ensure!(ending == 0, "{ending} of the certificates end within 14 days, and nothing renews them");
+    anyhow::ensure!(
+        ending == 0,
+        "{ending} of the certificates expire within 14 days and are not being renewed automatically"
+    );
     Ok(())
 }
 
@@ -127,14 +130,14 @@ async fn import(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
         let mut json = authority_json(&known);
         json["changed"] = changed.into();
         return output.print(&json, |out| {
-            writeln!(out, "the cluster has {} authority {} already. {outcome}", known.authority, known.number)?;
+            writeln!(out, "the cluster already has {} CA {}. {outcome}", known.authority, known.number)?;
             write_authority(out, &known)
         });
     }
     let present = directory.present(role)?;
     give(&client, role, &present).await?;
     directory.settle(role, &present)?;
-    tell(&status_of(&client, role).await?.context("the cluster does not have the authority yet")?, output)
+    tell(&status_of(&client, role).await?.context("the cluster does not report the new CA yet")?, output)
 }
 
 async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
@@ -143,12 +146,12 @@ async fn rotate(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
     let (client, name) = (connect(&connection)?, role.name());
     anyhow::ensure!(
         status_of(&client, role).await?.is_some(),
-        "the cluster has no {name} authority yet: `conclave cluster authority import {name}` gives it the first one"
+        "the cluster has no {name} CA yet: run `conclave cluster authority import {name}` first"
     );
     let next = directory.next(role, SystemTime::now())?;
     give(&client, role, &next).await?;
     directory.settle(role, &next)?;
-    tell(&status_of(&client, role).await?.context("the cluster does not have the authority yet")?, output)
+    tell(&status_of(&client, role).await?.context("the cluster does not report the new CA yet")?, output)
 }
 
 async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> {
@@ -167,7 +170,7 @@ async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> 
     if let (Some(former), Some(directory)) = (former, &directory) {
         directory.forget(&former)?;
     }
-    let status = status_of(&client, role).await?.context("the cluster has no such authority")?;
+    let status = status_of(&client, role).await?.context("the cluster has no such CA")?;
     if role == AuthorityRole::Node || status.number == 1 {
         return tell(&status, output);
     }
@@ -189,7 +192,7 @@ async fn drop_former(args: AuthorityArgs, output: Output) -> anyhow::Result<()> 
     let mut json = authority_json(&status);
     json["ca_bundle"] = json!(bundle.as_ref().ok());
     output.print(&json, |out| {
-        writeln!(out, "the cluster has server authority {}", status.number)?;
+        writeln!(out, "the cluster uses server CA {}", status.number)?;
         match &bundle {
             Ok(path) => writeln!(
                 out,
@@ -214,7 +217,7 @@ async fn status_of(client: &Client, role: AuthorityRole) -> anyhow::Result<Optio
 
 fn tell(status: &AuthorityStatus, output: Output) -> anyhow::Result<()> {
     output.print(&authority_json(status), |out| {
-        writeln!(out, "the cluster has {} authority {}", status.authority, status.number)?;
+        writeln!(out, "the cluster uses {} CA {}", status.authority, status.number)?;
         write_authority(out, status)
     })
 }
@@ -232,8 +235,8 @@ pub(crate) async fn client_ca(command: ClientCaCommand, output: Output) -> anyho
     let pem = if let [only] = &client_cas[..] { only } else { &text };
     connect(&connection)?.set_client_authority(pem, trusted).await?;
     output.print(&json!({ "trusted": trusted }), |out| match trusted {
-        true => writeln!(out, "all nodes take clients of {}", certificate.display()),
-        false => writeln!(out, "no node takes clients of {} any more", certificate.display()),
+        true => writeln!(out, "all nodes now trust client certificates from {}", certificate.display()),
+        false => writeln!(out, "no node trusts client certificates from {} any longer", certificate.display()),
     })
 }
 
@@ -266,15 +269,15 @@ fn authority_json(AuthorityStatus { authority, number, certificate, former, wait
 
 fn write_all(out: &mut dyn Write, all: &ClusterCertificates) -> io::Result<()> {
     for NodeCertificate { node, kind, ends_ms, renews_ms, path } in &all.certificates {
-        write!(out, "node {node:<3} {kind:<8} until {}   ", day(at(*ends_ms)))?;
+        write!(out, "node {node:<3} {kind:<8} expires {}   ", day(at(*ends_ms)))?;
         match renews_ms {
-            Some(renews) => writeln!(out, "renews itself on {}", day(at(*renews)))?,
-            None => writeln!(out, "{path}: yours to renew; read again when it changes")?,
+            Some(renews) => writeln!(out, "renews automatically on {}", day(at(*renews)))?,
+            None => writeln!(out, "{path}: renew manually; reloaded on change")?,
         }
     }
     all.authorities.iter().try_for_each(|status| write_authority(out, status))?;
     all.clients.iter().try_for_each(|EndingClient { name, ends_ms }| {
-        writeln!(out, "client {name}   until {}   was seen lately and needs a new one", day(at(*ends_ms)))
+        writeln!(out, "client {name}   expires {}   recently active; needs a new certificate", day(at(*ends_ms)))
     })
 }
 
@@ -288,13 +291,13 @@ fn write_authority(out: &mut dyn Write, status: &AuthorityStatus) -> io::Result<
     match (&waits_for[..], authority.as_str()) {
         ([], "server") => writeln!(
             out,
-            "the {authority} authority before it is still trusted: once all clients know the new one, \
-             `conclave cluster authority rotate server --drop`"
+            "the previous {authority} CA is still trusted: once all clients trust the new one, run `conclave \
+             cluster authority rotate server --drop`"
         ),
-        ([], _) => writeln!(out, "the {authority} authority before it is about to go"),
+        ([], _) => writeln!(out, "the previous {authority} CA will be dropped shortly"),
         (nodes, _) => writeln!(
             out,
-            "the {authority} authority before it is still trusted: no new certificate yet on node {}",
+            "the previous {authority} CA is still trusted: no new certificate yet on node {}",
             nodes.join(", ")
         ),
     }

@@ -28,7 +28,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(200);
 /// TLS error for a certificate that the server CA did not issue.
 const NOT_FOR_CLIENTS: &str = "UnknownIssuer";
 const ONE_IS_LEFT: &str =
-    "One node is left: when it is lost, everything is lost. Add others with `conclave cluster add-node`.";
+    "This leaves a single node: if it is lost, all data is lost. Add more with `conclave cluster add-node`.";
 
 pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()> {
     block_on(Box::pin(async move {
@@ -50,11 +50,11 @@ pub(crate) fn run(command: ClusterCommand, output: Output) -> anyhow::Result<()>
                 let env = without_node(id, &connection);
                 output.print(&json!({ "voters": voters, "was_member": was_member }), |out| {
                     if was_member == Some(false) {
-                        writeln!(out, "node {id} was no member; its id can no longer be used")?;
+                        writeln!(out, "node {id} was not a member; its ID can no longer be used")?;
                     }
                     writeln!(out, "voters: {voters:?}")?;
                     if let Some(env) = env {
-                        writeln!(out, "{} names the nodes that are left: source it again", env.display())?;
+                        writeln!(out, "{} now lists the remaining nodes: source it again", env.display())?;
                     }
                     if voters.len() == 1 { writeln!(out, "{ONE_IS_LEFT}") } else { Ok(()) }
                 })
@@ -89,7 +89,7 @@ async fn settled<T>(answer: Result<T, client::Error>, client: &Client) -> anyhow
     };
     if error.is_outcome_unknown() {
         let error = anyhow::Error::from(error);
-        anyhow::bail!("{error:#}. `conclave cluster status` shows what came of it");
+        anyhow::bail!("{error:#}. Check the result with `conclave cluster status`");
     }
     if matches!(error, client::Error::Unavailable(_))
         && let Ok(ClusterHealth { status, without_quorum, .. }) = client.cluster_health().await
@@ -103,17 +103,17 @@ async fn settled<T>(answer: Result<T, client::Error>, client: &Client) -> anyhow
 /// Explains why the cluster has no quorum, or returns `None` if it has one.
 fn no_quorum(nodes: &[NodeStatus], without_quorum: &[u64]) -> Option<String> {
     let away = nodes.iter().filter_map(|NodeStatus { id, address, facts }| match facts {
-        None => Some(format!("node {id} at {address} does not answer")),
+        None => Some(format!("node {id} at {address} is unreachable")),
         Some(facts) => facts.sealed.then(|| format!("node {id} is sealed")),
     });
     let away: Vec<String> = away.collect();
     if 2 * (nodes.len() - away.len()) <= nodes.len() {
         let away = away.join(", ");
-        return Some(format!("the cluster has no quorum: {away}. Start or unseal enough of them for a majority"));
+        return Some(format!("the cluster has no quorum: {away}. Start or unseal enough nodes to form a majority"));
     }
     (!without_quorum.is_empty()).then(|| {
-        "the cluster has no quorum: the nodes find no leader that a majority follows. An election takes seconds; if this \
-         lasts, check the network between them"
+        "the cluster has no quorum: no leader has a majority. An election takes a few seconds; if this persists, \
+         check the network between the nodes"
             .to_owned()
     })
 }
@@ -134,17 +134,17 @@ async fn clients_reach(id: u64, address: &str, connection: &Connection) -> anyho
     }
     match answer {
         Ok(Some(other)) if other != id => {
-            anyhow::bail!("node {other} answers at --client-addr {address}, not node {id}. Nothing was changed")
+            anyhow::bail!("--client-addr {address} belongs to node {other}, not node {id}. Nothing was changed")
         }
         Ok(_) => Ok(()),
         Err(why) if why.contains(NOT_FOR_CLIENTS) => anyhow::bail!(
-            "what answers at --client-addr {address} has no certificate for clients of this cluster: is it the port for \
-             the other nodes? Nothing was changed"
+            "--client-addr {address} does not present a server certificate from this cluster: is it the peer port? \
+             Nothing was changed"
         ),
         Err(why) => {
-            let text = format!("node {id} does not answer here at --client-addr {address}: {why}");
+            let text = format!("cannot reach node {id} at --client-addr {address} from here: {why}");
             if prompt::is_a_person() {
-                return prompt::confirm(&format!("{text}. A member keeps its addresses."), "add");
+                return prompt::confirm(&format!("{text}. A member's addresses cannot be changed later."), "add");
             }
             warn(&text);
             Ok(())
@@ -175,8 +175,8 @@ async fn look_before_removal(id: u64, asks: bool, client: &Client) -> anyhow::Re
 fn question(id: u64, is_member: bool, members: usize) -> Option<String> {
     if !is_member {
         return Some(format!(
-            "Node {id} is no member. Removed all the same, its id can never be used again, and its certificate, if one was \
-             issued, is refused from then on."
+            "Node {id} is not a member. If you remove it anyway, its ID can never be used again and any certificate \
+             issued for it will be rejected."
         ));
     }
     (members == 2).then(|| ONE_IS_LEFT.to_owned())
@@ -186,7 +186,7 @@ fn question(id: u64, is_member: bool, members: usize) -> Option<String> {
 fn without_node(id: u64, connection: &Connection) -> Option<PathBuf> {
     let noted = operator::take_out(connection.ca.as_deref()?, NodeId(id));
     noted.unwrap_or_else(|error| {
-        warn(&format!("the operator's directory still names node {id}: {error:#}"));
+        warn(&format!("cannot remove node {id} from the operator directory: {error:#}"));
         None
     })
 }
@@ -226,14 +226,14 @@ async fn status(client: &Client, output: Output) -> anyhow::Result<()> {
         for id in &without_quorum {
             writeln!(
                 out,
-                "node {id} has no quorum: it finds no leader that a majority follows, and serves no requests"
+                "node {id} has no quorum: it cannot find a leader with a majority and is not serving requests"
             )?;
         }
         if has_quorum && 2 * available <= members {
-            writeln!(out, "warning: only {available} of {members} nodes are available, which may be no quorum")?;
+            writeln!(out, "warning: only {available} of {members} nodes are available, which may not be a quorum")?;
         }
         if held {
-            writeln!(out, "held since the restore: rotations and deletions wait for `conclave cluster resume`")?;
+            writeln!(out, "rotations and deletions are on hold after the restore: run `conclave cluster resume`")?;
         }
         backups.map_or(Ok(()), |backups| writeln!(out, "{}", backups_line(&backups)))
     })?;
@@ -251,11 +251,11 @@ fn backups_json(backups: &BackupHealth) -> Value {
 
 fn backups_line(backups: &BackupHealth) -> String {
     let last = match backups.last {
-        Some((at, bytes)) => format!("the last one is of {}, {}", told_time(Timestamp::from_millis(at)), size(bytes)),
-        None => "there is none yet".to_owned(),
+        Some((at, bytes)) => format!("last at {}, {}", told_time(Timestamp::from_millis(at)), size(bytes)),
+        None => "none yet".to_owned(),
     };
     let failure = backups.failure.iter().map(|failure| format!("; {failure}")).collect::<String>();
-    let advice = if backups.overdue { ". Two are missing: `conclave backup schedule show`" } else { "" };
+    let advice = if backups.overdue { ". Two were missed: see `conclave backup schedule show`" } else { "" };
     format!("backups: {last}{failure}{advice}")
 }
 
@@ -286,7 +286,7 @@ fn status_line(out: &mut dyn Write, node: &NodeStatus) -> io::Result<()> {
         Some(NodeFacts { role: part, term, applied, last_log, version, .. }) => {
             writeln!(out, "{id:>4}  {:<9} {term:>6} {applied:>10} {last_log:>10}  {version:<8} {address}", role(*part))
         }
-        None => writeln!(out, "{id:>4}  {:<9} {:>6} {:>10} {:>10}  {:<8} {address}", "no answer", "-", "-", "-", "-"),
+        None => writeln!(out, "{id:>4}  {:<9} {:>6} {:>10} {:>10}  {:<8} {address}", "no reply", "-", "-", "-", "-"),
     }
 }
 
@@ -340,7 +340,7 @@ async fn quotas(client: &Client, output: Output) -> anyhow::Result<()> {
     output.print(&json!({ "quotas": json }), |out| {
         writeln!(
             out,
-            "{:<28} {:>10} {:>10} {:>10} {:>10}  what it counts",
+            "{:<28} {:>10} {:>10} {:>10} {:>10}  description",
             "name", "value", "default", "lowest", "highest"
         )?;
         quotas.iter().try_for_each(|Quota { name, description, value, default, lowest, highest }| {
@@ -362,7 +362,7 @@ fn quota_json(quota: &Quota) -> Value {
 }
 
 fn all_answered(silent: usize) -> anyhow::Result<()> {
-    anyhow::ensure!(silent == 0, "{silent} of the nodes did not answer");
+    anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond");
     Ok(())
 }
 

@@ -19,7 +19,7 @@ pub(crate) async fn run(yes: bool, connection: &Connection, output: Output) -> a
     let hold = client.cluster_hold().await?;
     if !hold.held {
         return output.print(&json!({ "held": false, "epoch": hold.epoch }), |out| {
-            writeln!(out, "the cluster is not held: rotations and deletions go on by themselves")
+            writeln!(out, "the cluster is not on hold: rotations and deletions are running normally")
         });
     }
     if let Some(question) = question(&hold).filter(|_| !yes) {
@@ -49,8 +49,8 @@ fn question(hold: &ClusterHold) -> Option<String> {
     if hold.due_count > shown {
         text += &format!("  and {} more\n", hold.due_count - shown);
     }
-    let ask = "Restore a secret first if you still need it: `conclave secret restore NAME`.";
-    (hold.due_count > 0).then(|| format!("These are removed for good within minutes:\n{text}{ask}"))
+    let ask = "If you still need a secret, restore it first with `conclave secret restore NAME`.";
+    (hold.due_count > 0).then(|| format!("The following will be permanently deleted within minutes:\n{text}{ask}"))
 }
 
 pub(crate) fn moment(ms: u64) -> String {
@@ -70,11 +70,11 @@ fn told(hold: &ClusterHold, trial: &RotationTrial) -> Value {
 }
 
 fn write(out: &mut dyn Write, hold: &ClusterHold, trial: &RotationTrial) -> io::Result<()> {
-    writeln!(out, "resumed: {} deletions that are due, {} secrets that rotate", hold.due_count, hold.rotating)?;
+    writeln!(out, "resumed: {} deletions due, {} secrets with rotation enabled", hold.due_count, hold.rotating)?;
     let taken = trial.tried.saturating_sub(u64::try_from(trial.failures.len()).unwrap_or(u64::MAX));
-    writeln!(out, "{taken} of {} secrets log in at their databases", trial.tried)?;
+    writeln!(out, "{taken} of {} secrets can log in to their databases", trial.tried)?;
     for (secret, why) in &trial.failures {
-        writeln!(out, "rotated anew: {secret}, since {why}")?;
+        writeln!(out, "rotating {secret} again: {why}")?;
     }
     Ok(())
 }

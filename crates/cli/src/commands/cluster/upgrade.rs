@@ -69,7 +69,8 @@ async fn revert(client: &Client) -> anyhow::Result<UpgradeStatus> {
         }
         anyhow::ensure!(
             begun.elapsed() < REWRITE_TIME,
-            "level {level} is taken back, but not all nodes have written their files anew yet. Give the command again"
+            "level {level} was reverted, but some nodes have not finished rewriting their files. Run the command \
+             again"
         );
         tokio::time::sleep(ASK_PAUSE).await;
     }
@@ -117,21 +118,26 @@ fn status_json(status: &UpgradeStatus) -> Value {
 
 fn write_status(out: &mut dyn Write, status: &UpgradeStatus) -> io::Result<()> {
     let nodes = with_capital(&releases(status).join(", "));
-    write!(out, "level {}. {nodes}", status.level)?;
+    write!(out, "cluster version: level {}. {nodes}", status.level)?;
     let above = status.level + 1;
     match (next(status), status.rises_in) {
         (Some(id), _) => write!(out, ". Next: node {id}")?,
-        (None, Some(left)) => write!(out, ". Level {above} comes within {} h", left.as_secs().div_ceil(3_600).max(1))?,
+        (None, Some(left)) => {
+            write!(out, ". Level {above} takes effect within {} h", left.as_secs().div_ceil(3_600).max(1))?
+        }
         (None, None) => {}
     }
     if status.held && newest(status) > status.level {
-        write!(out, ". Held: level {above} comes with `conclave cluster upgrade finalize`")?;
+        write!(out, ". Held: run `conclave cluster upgrade finalize` to move to level {above}")?;
     } else if status.held {
-        write!(out, ". Held: the level stays after an upgrade, until `conclave cluster upgrade finalize`")?;
+        write!(
+            out,
+            ". Held: after an upgrade, the level will not change until you run `conclave cluster upgrade finalize`"
+        )?;
     }
     writeln!(out)?;
     with_files_above(status).try_for_each(|id| {
-        writeln!(out, "node {id} still has files of level {above}: give `conclave cluster upgrade revert` again")
+        writeln!(out, "node {id} still has level {above} files: run `conclave cluster upgrade revert` again")
     })
 }
 

@@ -61,7 +61,7 @@ pub(crate) fn run(shell: Shell) -> anyhow::Result<()> {
 fn script(shell: Shell) -> anyhow::Result<String> {
     let mut script = Vec::new();
     let shells = Shells::builtins();
-    let completer = shells.completer(&shell.to_string()).context("there are no completions for this shell")?;
+    let completer = shells.completer(&shell.to_string()).context("completions are not supported for this shell")?;
     completer.write_registration(VARIABLE, PROGRAM, PROGRAM, PROGRAM, &mut script)?;
     let script = String::from_utf8(script)?;
     Ok(match shell {

@@ -233,9 +233,11 @@ fn print_key_id(key_id: &str, output: Output) -> anyhow::Result<()> {
 fn context_pairs(texts: &[String]) -> anyhow::Result<Vec<(&str, &str)>> {
     let mut pairs: Vec<(&str, &str)> = Vec::new();
     for text in texts {
-        let pair = text.split_once('=').ok_or_else(|| Usage(format!("the context {text} is not KEY=VALUE")))?;
+        let pair = text
+            .split_once('=')
+            .ok_or_else(|| Usage(format!("invalid encryption context {text}: expected KEY=VALUE")))?;
         if pairs.iter().any(|(key, _)| *key == pair.0) {
-            return Err(Usage(format!("the context has two values for {}", pair.0)).into());
+            return Err(Usage(format!("the encryption context has more than one value for {}", pair.0)).into());
         }
         pairs.push(pair);
     }
@@ -457,7 +459,11 @@ async fn grant(command: GrantCommand, output: Output) -> anyhow::Result<()> {
             match (grant_token, key_id, grant_id) {
                 (Some(token), _, _) => keys.retire_grant(token).await?,
                 (None, Some(key_id), Some(grant_id)) => keys.retire_grant_of(key_id, grant_id).await?,
-                _ => return Err(Usage("which grant? Give --grant-token, or --key-id and --grant-id".into()).into()),
+                _ => {
+                    return Err(
+                        Usage("specify the grant with --grant-token, or with --key-id and --grant-id".into()).into()
+                    );
+                }
             };
             done(output)
         }

@@ -41,15 +41,15 @@ pub(crate) async fn print(client: &Client, status: &ShredStatus, output: Output)
     output.print(&json, |out| {
         match (&destroyed, &deletion) {
             (Some(date), _) => writeln!(out, "{}: destroyed on {date}", status.key_id)?,
-            (None, Some(date)) => writeln!(out, "{}: there until {date}", status.key_id)?,
-            (None, None) => writeln!(out, "{}: there", status.key_id)?,
+            (None, Some(date)) => writeln!(out, "{}: exists until {date}", status.key_id)?,
+            (None, None) => writeln!(out, "{}: exists", status.key_id)?,
         }
         status.nodes.iter().try_for_each(|node| node_line(out, node))?;
         writeln!(out, "backups: {backups}")?;
         match status.gone {
-            Some(true) => writeln!(out, "no file of any node has its material"),
-            Some(false) => writeln!(out, "there are files that have its material"),
-            None => writeln!(out, "it is not known whether there are files that have its material"),
+            Some(true) => writeln!(out, "no file on any node contains its key material"),
+            Some(false) => writeln!(out, "some files still contain its key material"),
+            None => writeln!(out, "cannot determine whether any files contain its key material"),
         }
     })
 }
@@ -73,13 +73,13 @@ fn describe(backups: &[ListedBackup], destroyed_index: Option<u64>) -> String {
         |backup: &ListedBackup| Some(format!("; {} is unreadable: {}", backup.name, backup.error.as_ref()?));
     let unreadable: String = backups.iter().filter_map(unreadable).collect();
     match backups.iter().filter(may_have_key).count() {
-        0 => "none of the scheduled ones has it".to_owned(),
-        count => format!("{count} of the scheduled ones may have it{unreadable}"),
+        0 => "none of the scheduled backups contains it".to_owned(),
+        count => format!("{count} of the scheduled backups may contain it{unreadable}"),
     }
 }
 
 fn date(ms: u64) -> anyhow::Result<String> {
-    let ms = i64::try_from(ms).context("a date that is too late")?;
+    let ms = i64::try_from(ms).context("date out of range")?;
     Ok(Timestamp::from_millisecond(ms)?.to_string())
 }
 
@@ -99,17 +99,17 @@ fn node_json(node: &NodeRemains) -> Value {
 
 fn node_line(out: &mut dyn Write, NodeRemains { id, result }: &NodeRemains) -> io::Result<()> {
     match result {
-        Ok(remains) if is_none(remains) => writeln!(out, "node {id}: nothing is left"),
+        Ok(remains) if is_none(remains) => writeln!(out, "node {id}: no key material remains"),
         Ok(KeyRemains { log, checkpoints, snapshot, set_aside }) => {
             let places = [
                 (*log, "the log"),
                 (*checkpoints, "checkpoints"),
-                (*snapshot, "a snapshot that it receives"),
+                (*snapshot, "an incoming snapshot"),
                 (*set_aside > 0, "directories that were set aside"),
             ];
             let places: Vec<&str> =
                 places.into_iter().filter_map(|(is_there, place)| is_there.then_some(place)).collect();
-            writeln!(out, "node {id}: it may be in {}", places.join(", "))
+            writeln!(out, "node {id}: key material may remain in {}", places.join(", "))
         }
         Err(why) => writeln!(out, "node {id}: unknown: {why}"),
     }

@@ -51,11 +51,11 @@ pub(crate) fn warn_of(connection: &Connection) {
         Identities { certificate, access_key } if certificate != access_key => {
             let advice = match connection.details.cluster {
                 Some(_) => "",
-                None => "; `unset CONCLAVE_CERT CONCLAVE_KEY` for the access key here too",
+                None => "; run `unset CONCLAVE_CERT CONCLAVE_KEY` to use the access key for both",
             };
             warn(&format!(
-                "`conclave` goes by the client certificate, as {certificate}, and `aws` in this shell by the access key, as \
-                 {access_key}{advice}"
+                "`conclave` authenticates with the client certificate as {certificate}, but `aws` in this shell \
+                 uses the access key of {access_key}{advice}"
             ));
         }
         _ => {}

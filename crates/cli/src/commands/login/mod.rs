@@ -97,8 +97,8 @@ fn named(name: &str, options: ConnectionOptions, environment: Environment<'_>) -
     let new = entry(&given)?;
     if !is_by_option && !known.is_same(&new) {
         let text = format!(
-            "{name} is remembered already, as {known}, and the environment names {new}. `conclave logout --cluster {name}` \
-             forgets the first; where CONCLAVE_ENDPOINTS and AWS_ENDPOINT_URL are not set, the second does not count"
+            "{name} is already saved as {known}, but the environment specifies {new}. Run `conclave logout \
+             --cluster {name}` to remove the saved entry, or unset CONCLAVE_ENDPOINTS and AWS_ENDPOINT_URL to use it"
         );
         return Err(Usage(text).into());
     }
@@ -107,7 +107,7 @@ fn named(name: &str, options: ConnectionOptions, environment: Environment<'_>) -
 
 /// Builds the saved entry for a connection, with absolute paths.
 fn entry(connection: &Connection) -> anyhow::Result<Remembered> {
-    let absolute = |path: &Path| std::path::absolute(path).context("the path of a file is none");
+    let absolute = |path: &Path| std::path::absolute(path).context("invalid file path");
     let optional = |path: &Option<PathBuf>| path.as_deref().map(absolute).transpose();
     let (endpoints, ca) = connection.place()?;
     connection.caller()?;
@@ -153,7 +153,7 @@ impl Wanted {
 
 fn begin(wanted: Wanted, connection: &Connection) -> anyhow::Result<Session> {
     let Wanted { role_arn, role_session_name, external_id, mfa_serial: serial_number, duration_seconds } = wanted;
-    let token_code = serial_number.as_ref().map(|serial| code(&format!("MFA code of {serial} (not shown): ")));
+    let token_code = serial_number.as_ref().map(|serial| code(&format!("MFA code for {serial} (hidden): ")));
     let token_code = token_code.transpose()?;
     let begun = block_on(async {
         let sessions = connect_in(None, connection, |builder| builder)?.sessions();
@@ -175,7 +175,7 @@ fn begin(wanted: Wanted, connection: &Connection) -> anyhow::Result<Session> {
                 sessions.get_session_token(request).await?.credentials
             }
         };
-        credentials.context("the cluster has answered without credentials")
+        credentials.context("the response contains no credentials")
     })?;
     Session::begun(&begun)
 }
@@ -194,9 +194,9 @@ pub(crate) fn logout(options: ConnectionOptions, output: Output) -> anyhow::Resu
         None => false,
     };
     let text = match &named {
-        Some(name) => format!("logged out, and {name} is forgotten"),
+        Some(name) => format!("logged out and removed saved cluster {name}"),
         None if had_session => "logged out".to_owned(),
-        None => "there was no session".to_owned(),
+        None => "no active session".to_owned(),
     };
     output.print(&json!({ "LoggedOut": had_session || forgotten }), |out| writeln!(out, "{text}"))
 }
@@ -224,7 +224,7 @@ pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<
     })?;
     // Scripts read all of stdout as the ARN, so the rest goes to stderr.
     if output != Output::Json {
-        let region = connection.region.as_deref().unwrap_or("the first region");
+        let region = connection.region.as_deref().unwrap_or("the default region");
         let cluster = connection.details.cluster.as_deref().unwrap_or("the cluster");
         note(&format!("in {region} of {cluster} at {endpoints}"));
     }
@@ -233,10 +233,10 @@ pub(crate) fn whoami(connection: &Connection, output: Output) -> anyhow::Result<
 
 fn profile(name: &str) -> anyhow::Result<Profile> {
     let directory = saved_clusters::directory(Environment::of_process());
-    let path = directory.context("there is no configuration directory: set HOME or XDG_CONFIG_HOME")?;
+    let path = directory.context("cannot locate the configuration directory: set HOME or XDG_CONFIG_HOME")?;
     let path = path.join("config.toml");
     let mut config: Config = files::parse_toml(&files::read_text(&path)?)
-        .map_err(|error| Usage(format!("{} cannot be read: {error}", path.display())))?;
+        .map_err(|error| Usage(format!("cannot parse {}: {error}", path.display())))?;
     let profile = config.profile.remove(name);
     profile.ok_or_else(|| Usage(format!("{} has no [profile.{name}]", path.display())).into())
 }

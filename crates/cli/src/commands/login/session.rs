@@ -41,7 +41,7 @@ impl Drop for Session {
 impl Session {
     pub(crate) fn begun(credentials: &Credentials) -> anyhow::Result<Self> {
         let expiration = credentials.expiration.and_then(|at| SystemTime::try_from(at).ok());
-        let expiration = expiration.context("the credentials have no end")?;
+        let expiration = expiration.context("the credentials have no expiration time")?;
         Ok(Self {
             version: 1,
             access_key_id: credentials.access_key_id.clone(),
@@ -59,7 +59,8 @@ impl Session {
         let Some(session) = Self::kept(connection)? else { return Ok(None) };
         if session.expiration.parse::<jiff::Timestamp>().is_ok_and(|end| end <= jiff::Timestamp::now()) {
             let text = format!(
-                "the session has ended at {}: `conclave login` begins another, `conclave logout` forgets it",
+                "the session expired at {}: run `conclave login` to start a new one, or `conclave logout` to \
+                 discard it",
                 session.expiration
             );
             return Err(Usage(text).into());
@@ -73,7 +74,8 @@ impl Session {
     }
 
     pub(crate) fn keep(&self, connection: &Connection) -> anyhow::Result<()> {
-        let path = place(connection).context("there is no configuration directory: set HOME or XDG_CONFIG_HOME")?;
+        let path =
+            place(connection).context("cannot locate the configuration directory: set HOME or XDG_CONFIG_HOME")?;
         if let Some(directory) = path.parent() {
             files::private_dir(directory)?;
         }
@@ -93,9 +95,7 @@ pub(crate) fn forget(connection: &Connection) -> anyhow::Result<bool> {
 /// Returns the error for a cluster that was saved with an access key ID and has no session.
 pub(crate) fn none(connection: &Connection) -> Usage {
     let name = connection.details.cluster.as_deref().unwrap_or("NAME");
-    Usage(format!(
-        "there is no session: begin one with the access key in the environment, by `conclave login --cluster {name}`"
-    ))
+    Usage(format!("no active session: set the access key in the environment and run `conclave login --cluster {name}`"))
 }
 
 fn read(path: &Path) -> anyhow::Result<Option<Session>> {
@@ -106,7 +106,9 @@ fn read(path: &Path) -> anyhow::Result<Option<Session>> {
     };
     files::must_be_private(path)?;
     let session = serde_json::from_slice(&text);
-    session.map(Some).with_context(|| format!("{} holds no session: `conclave logout` removes it", path.display()))
+    session
+        .map(Some)
+        .with_context(|| format!("{} is not a valid session file: run `conclave logout` to remove it", path.display()))
 }
 
 /// Returns the session file for this caller and cluster, or `None` if there is no configuration directory or no

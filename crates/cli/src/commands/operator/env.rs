@@ -62,7 +62,7 @@ pub(super) fn write(operator: &OperatorDir, credentials: Option<&Credentials>) -
     export("CONCLAVE_CERT", &path_text(&operator.root_certificate()));
     export("CONCLAVE_KEY", &path_text(&operator.root_key()));
     if endpoints.len() > 1 {
-        text.push_str("\n# AWS's tools take one address. While its node is down, choose another:\n");
+        text.push_str("\n# AWS tools accept only one endpoint. If that node is down, use another:\n");
         endpoints
             .iter()
             .skip(1)

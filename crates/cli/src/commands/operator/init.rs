@@ -41,7 +41,8 @@ impl Credentials {
         let id: String = key_service::random::<16>().iter().map(|byte| pick(KEY_ID_ALPHABET, *byte)).collect();
         let secret = Zeroizing::new(key_service::random::<40>());
         Self {
-            access_key_id: AccessKeyId::parse(&format!("AKIA{id}")).expect("20 letters and digits are a key id"),
+            access_key_id: AccessKeyId::parse(&format!("AKIA{id}"))
+                .expect("20 alphanumeric characters are a valid access key ID"),
             secret_access_key: Zeroizing::new(secret.iter().map(|byte| pick(SECRET_ALPHABET, *byte)).collect()),
         }
     }
@@ -148,7 +149,7 @@ fn make(dir: &OperatorDir, options: InitOptions) -> anyhow::Result<Made> {
     let created = Timestamp::from_millis(u64::try_from(created).unwrap_or(u64::MAX));
     let made = Keyring::create(cluster, &[&*provider], created);
     let (keyring, Unsealed { barrier, .. }) = made.map_err(|error| match error.lacks_key() {
-        true => anyhow::Error::new(error).context("`--pkcs11-create-key` has the token make the key"),
+        true => anyhow::Error::new(error).context("pass `--pkcs11-create-key` to generate the key on the token"),
         false => error.into(),
     })?;
     keyring.store(&dir.keyring())?;

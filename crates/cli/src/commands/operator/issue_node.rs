@@ -218,7 +218,7 @@ pub fn reissue_node(operator: &OperatorDir, out: &Path, id: NodeId, hosts: Vec<S
     let (_, cluster) = operator.read_cluster()?;
     let file = operator.issued().join(id.to_string());
     if !file.exists() {
-        return Err(Usage(format!("--reissue: the id {id} was not given before")).into());
+        return Err(Usage(format!("--reissue: node ID {id} has never been issued")).into());
     }
     let mut remembered: Remembered = serde_json::from_str(&read_text(&file)?)?;
     if remembered.removed {
@@ -291,8 +291,8 @@ fn remember(operator: &OperatorDir, options: &NodeOptions) -> anyhow::Result<()>
             return Err(Usage(format!("--id {}: {}", options.id, was_removed(options.id))).into());
         }
         return Err(Usage(format!(
-            "--id {}: this id was given already ({}), and an id is given once in the life of a cluster. Choose a new \
-             one; only for new certificates of the same node, with the data that it has, say --reissue",
+            "--id {}: this node ID has already been issued ({}), and IDs cannot be reused. Choose a new ID, or pass \
+             --reissue to issue new certificates for the existing node, which keeps its data",
             options.id,
             file.display()
         ))
@@ -362,9 +362,10 @@ fn read_beginnings(operator: &OperatorDir) -> anyhow::Result<Vec<Beginning>> {
     let path = operator.bootstrap();
     if !path.exists() && operator.issued().exists() {
         return Err(Usage(format!(
-            "--first: the first node was issued already, so {} is gone; a cluster is started once. For another host name \
-             in that node's certificates, give --reissue --host NAME in the place of --first, and correct `advertise` in \
-             its conclave.toml. If no node has run yet, you can also delete {} and begin again with `conclave operator init`",
+            "--first: the first node has already been issued, so {} no longer exists; a cluster can be bootstrapped \
+             only once. To change the host name in that node's certificates, pass --reissue --host NAME instead of \
+             --first and update `advertise` in its conclave.toml. If no node has run yet, you can also delete {} and \
+             start over with `conclave operator init`",
             path.display(),
             operator.0.display()
         ))

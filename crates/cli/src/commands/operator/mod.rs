@@ -35,7 +35,7 @@ pub use self::issue_node::{
 /// The default data directory under systemd, inside the unit's `StateDirectory`.
 const SYSTEM_DATA_DIR: &str = "/var/lib/conclave/data";
 
-const WHICH_TOKEN: &str = "--provider pkcs11: which token? Give --pkcs11-module, --pkcs11-token and --pkcs11-pin-file";
+const WHICH_TOKEN: &str = "--provider pkcs11 requires --pkcs11-module, --pkcs11-token and --pkcs11-pin-file";
 
 /// The layout of the operator directory.
 #[derive(Clone, Debug)]
@@ -120,8 +120,8 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
             let made = init(&operator, options)?;
             env::write(&operator, Some(&made.credentials))?;
             output.print(&made.for_output(), |out| {
-                writeln!(out, "cluster {} is in {}", made.cluster, made.dir.display())?;
-                writeln!(out, "root access key, also in {}:", operator.env().display())?;
+                writeln!(out, "created cluster {} in {}", made.cluster, made.dir.display())?;
+                writeln!(out, "root access key (also saved in {}):", operator.env().display())?;
                 writeln!(out, "  AWS_ACCESS_KEY_ID={}", made.credentials.access_key_id.as_str())?;
                 writeln!(out, "  AWS_SECRET_ACCESS_KEY={}", made.credentials.secret_access_key.as_str())?;
                 write_shares(out, &made.shares.iter().map(|share| share.as_str()).collect::<Vec<_>>())?;
@@ -136,10 +136,11 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
                 "id": args.id, "dir": args.out, "config": null, "data_dir": null, "tls": tls,
             });
             output.print(&json, |out| {
-                writeln!(out, "new certificates of node {} are in {}", args.id, tls.display())?;
+                writeln!(out, "wrote new certificates for node {} to {}", args.id, tls.display())?;
                 writeln!(
                     out,
-                    "copy that `tls` over the one on its machine, as the server's user's: the node reads it within 10 s"
+                    "copy this `tls` directory over the one on the node, owned by the server's user; the node \
+                     reloads it within 10 s"
                 )
             })
         }
@@ -161,13 +162,12 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
             };
             for (option, path) in [("--install-dir", &install), ("--data-dir", &data)] {
                 if !path.is_absolute() {
-                    let text =
-                        format!("{option} {}: an absolute path, as it will be on the node's machine", path.display());
+                    let text = format!("{option} {}: must be an absolute path on the node's machine", path.display());
                     return Err(Usage(text).into());
                 }
             }
             if args.client_port == args.peer_port {
-                let text = format!("--client-port and --peer-port are both {}", args.client_port);
+                let text = format!("--client-port and --peer-port must differ, but both are {}", args.client_port);
                 return Err(Usage(text).into());
             }
             let options = NodeOptions {
@@ -189,12 +189,21 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
                 json["pin_file"] = pin_file.display().to_string().into();
             }
             output.print(&json, |out| {
-                writeln!(out, "node {} is in {}", args.id, args.out.display())?;
+                writeln!(out, "wrote node {} to {}", args.id, args.out.display())?;
                 if data.is_absolute() && std::path::absolute(&made)? != *data {
-                    writeln!(out, "what is in {} goes to {} on its machine", made.display(), data.display())?;
+                    writeln!(
+                        out,
+                        "copy the contents of {} to {} on the node's machine",
+                        made.display(),
+                        data.display()
+                    )?;
                 }
                 if let Some(pin_file) = &pin_file {
-                    writeln!(out, "the PIN of the token goes into {} there, mode 0600", pin_file.display())?;
+                    writeln!(
+                        out,
+                        "save the token's PIN in {} on the node's machine, with mode 0600",
+                        pin_file.display()
+                    )?;
                 }
                 Ok(())
             })
@@ -202,7 +211,7 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
         OperatorCommand::IssueClient(args) => {
             issue_client::issue_client(&OperatorDir(args.dir), &args.out, &args.uri)?;
             output.print(&serde_json::json!({ "uri": args.uri, "dir": args.out }), |out| {
-                writeln!(out, "the certificate of {} is in {}", args.uri, args.out.display())?;
+                writeln!(out, "wrote the certificate for {} to {}", args.uri, args.out.display())?;
                 writeln!(out, "next: conclave iam bind-certificate --certificate-uri {} ...", shell::quoted(&args.uri))
             })
         }
@@ -210,7 +219,7 @@ pub(crate) fn run(command: OperatorCommand, output: Output) -> anyhow::Result<()
             issue_root(&OperatorDir(args.dir), account(&args.account_id)?, &args.out)?;
             let json = serde_json::json!({ "account_id": args.account_id, "dir": args.out });
             output.print(&json, |out| {
-                writeln!(out, "root.pem and root.key of account {} are in {}", args.account_id, args.out.display())
+                writeln!(out, "wrote root.pem and root.key for account {} to {}", args.account_id, args.out.display())
             })
         }
         OperatorCommand::Live(command) => super::seal::run(command, output),

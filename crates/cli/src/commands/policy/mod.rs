@@ -83,7 +83,7 @@ async fn arn_of(identity: &Identity, given: String) -> anyhow::Result<String> {
     }
     match identity.get_role(GetRoleRequest { role_name: name.clone() }).await {
         Err(error) if kind.is_none() && error.code() == Some(ErrorCode::NoSuchEntity) => {
-            anyhow::bail!("there is neither a user nor a role with the name {name}")
+            anyhow::bail!("no user or role is named {name}")
         }
         answer => Ok(answer?.role.map(|role| role.arn).unwrap_or_default()),
     }
@@ -116,7 +116,7 @@ fn write_explained(out: &mut dyn Write, explained: &ExplainDecisionResponse) -> 
         writeln!(out, "{} allows it, but {}", named(near), near.because.join("; "))?;
     }
     if !explained.missing_context_values.is_empty() {
-        writeln!(out, "the request does not have {}", explained.missing_context_values.join(", "))?;
+        writeln!(out, "the request context is missing {}", explained.missing_context_values.join(", "))?;
     }
     Ok(())
 }
@@ -138,10 +138,10 @@ fn lint(kind: KindOfPolicy, text: &str, output: Output) -> anyhow::Result<()> {
     output.print(&json!({ "findings": lints }), |out| {
         lints.iter().try_for_each(|lint| writeln!(out, "{}", line(lint)))
     })?;
-    anyhow::ensure!(lints.is_empty(), "{} found", lints.len());
+    anyhow::ensure!(lints.is_empty(), "policy findings: {}", lints.len());
     if output != Output::Json {
         // Goes to stderr, because scripts count the lines on stdout.
-        note("nothing found");
+        note("no findings");
     }
     Ok(())
 }

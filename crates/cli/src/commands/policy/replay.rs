@@ -57,10 +57,10 @@ struct Changed {
 /// Reports the calls that a policy would decide differently if it were each caller's only policy.
 pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Output) -> anyhow::Result<()> {
     let text = read_policy(Some(&args.document))?;
-    let policy = Policy::parse(&text, Kind::Identity).context("the policy cannot be read")?;
+    let policy = Policy::parse(&text, Kind::Identity).context("cannot parse the policy")?;
     for key in policy.context_keys() {
         if !KNOWN_KEYS.contains(&key.to_ascii_lowercase().as_str()) {
-            warn(&format!("records do not tell {key}: the policy is tried as if requests did not have it"));
+            warn(&format!("audit records do not include {key}: the policy is evaluated as if the key were absent"));
         }
     }
     let asked = EventArgs { user: args.user, since: Some(args.since), ..EventArgs::default() };
@@ -93,9 +93,9 @@ pub(crate) async fn replay(args: ReplayArgs, connection: &Connection, output: Ou
         || Table::new(["WOULD BE", "PRINCIPAL", "ACTION", "RESOURCE", "CALLS"]).with(changed.iter().map(cells)),
         |out| changed.iter().try_for_each(|entry| stdio::write_fields(out, &cells(entry))),
     )?;
-    anyhow::ensure!(denied == 0, "the policy would deny {denied} of {replayed} calls, and they were allowed");
+    anyhow::ensure!(denied == 0, "the policy would deny {denied} of {replayed} calls that were previously allowed");
     if output != Output::Json {
-        note(&format!("{replayed} calls replayed, and none that was allowed would be denied"));
+        note(&format!("{replayed} calls replayed; no allowed call would be denied"));
     }
     Ok(())
 }

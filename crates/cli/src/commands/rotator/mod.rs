@@ -56,7 +56,7 @@ fn request(name: String, new: NewRotator) -> anyhow::Result<CreateRotator> {
         (None, Some(url), _) => RotatorKind::Lambda { url },
         (None, None, Some(url)) => RotatorKind::Grpc { url },
         (None, None, None) => {
-            return Err(Usage("who rotates? Give --builtin, --lambda-url or --grpc-url".to_owned()).into());
+            return Err(Usage("specify a rotator type with --builtin, --lambda-url or --grpc-url".to_owned()).into());
         }
     };
     let mut request = CreateRotator::new(name, kind);
@@ -79,7 +79,7 @@ async fn list(client: &Client, account: Option<&str>, output: Output) -> anyhow:
     let rotators = client.rotators(account).await?;
     let json: Vec<Value> = rotators.iter().map(described).collect();
     let what =
-        |rotator: &RotatorDescription| rotator.kind.as_ref().map_or_else(|| "not known to this node".to_owned(), shown);
+        |rotator: &RotatorDescription| rotator.kind.as_ref().map_or_else(|| "unknown to this node".to_owned(), shown);
     output.print_table(
         &json!({ "rotators": json }),
         || Table::new(["NAME", "ROTATES"]).with(rotators.iter().map(|rotator| [rotator.name.clone(), what(rotator)])),

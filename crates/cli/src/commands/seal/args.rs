@@ -166,7 +166,7 @@ pub(crate) struct PassphraseArgs {
 
 fn memory_mib(text: &str) -> Result<u32, String> {
     let bounds = PassphraseCost::MEMORY_MIB;
-    let refusal = || format!("a number from {} to {}", bounds.start(), bounds.end());
+    let refusal = || format!("expected a number from {} to {}", bounds.start(), bounds.end());
     text.parse().ok().filter(|memory_mib| bounds.contains(memory_mib)).ok_or_else(refusal)
 }
 
@@ -203,7 +203,7 @@ impl TokenArgs {
         };
         let pair = |text: &String| {
             let pair = text.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
-            pair.ok_or_else(|| Usage(format!("--pkcs11-env {text}: NAME=VALUE")))
+            pair.ok_or_else(|| Usage(format!("invalid --pkcs11-env {text}: expected NAME=VALUE")))
         };
         let environment = self.pkcs11_environment.iter().map(pair).collect::<Result<BTreeMap<_, _>, _>>()?;
         let token = Token {

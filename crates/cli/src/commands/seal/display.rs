@@ -14,8 +14,8 @@ pub(crate) fn write_shares(out: &mut dyn Write, shares: &[&str]) -> io::Result<(
     let Some(first) = shares.first() else { return Ok(()) };
     let (threshold, count) =
         Share::parse(first).map_or((0, shares.len()), |share| (share.threshold(), share.count().into()));
-    writeln!(out, "shares of the root key, shown this once; any {threshold} of these {count} unseal a node.")?;
-    writeln!(out, "Give each to another person:")?;
+    writeln!(out, "unseal shares (shown only once); any {threshold} of these {count} unseal a node.")?;
+    writeln!(out, "Give each share to a different person:")?;
     for (share, number) in shares.iter().zip(1..) {
         writeln!(out, "  Share {number}:")?;
         writeln!(out, "    {share}")?;
@@ -35,7 +35,7 @@ pub(super) fn changed(changed: &pb::ChangeKeyringResponse, output: Output) -> an
         "lack_new_providers": changed.lack_new_providers.iter().map(kept_json).collect::<Vec<_>>(),
     });
     output.print(&json, |out| {
-        writeln!(out, "keyring {}, barrier term {}", changed.revision, changed.barrier_term)?;
+        writeln!(out, "keyring {}, barrier key term {}", changed.revision, changed.barrier_term)?;
         changed.providers.iter().try_for_each(|provider| writeln!(out, "  {}", provider_text(provider)))?;
         write_shares(out, &changed.shares.iter().map(String::as_str).collect::<Vec<_>>())?;
         write_kept(out, changed)
@@ -52,12 +52,20 @@ fn write_kept(out: &mut dyn Write, changed: &pb::ChangeKeyringResponse) -> io::R
         return Ok(());
     }
     if changed.need_old_providers.is_empty() && changed.lack_new_providers.is_empty() {
-        return writeln!(out, "the {} scheduled backups open with the same providers as before", changed.kept_backups);
+        return writeln!(
+            out,
+            "the {} scheduled backups decrypt with the same providers as before",
+            changed.kept_backups
+        );
     }
     for kept in changed.need_old_providers.iter().chain(&changed.lack_new_providers) {
-        writeln!(out, "{} scheduled backups open only with {}", kept.count, kept.opens_with)?;
+        writeln!(out, "{} scheduled backups decrypt only with {}", kept.count, kept.opens_with)?;
     }
-    writeln!(out, "keep that until they are gone, or give them this keyring: conclave backup rewrap FILE")
+    writeln!(
+        out,
+        "keep those keys until the backups expire, or rewrap each backup with this keyring: conclave backup rewrap \
+         FILE"
+    )
 }
 
 pub(super) fn reports(reports: &[pb::ProviderReport], output: Output) -> anyhow::Result<()> {
@@ -73,7 +81,7 @@ pub(super) fn reports(reports: &[pb::ProviderReport], output: Output) -> anyhow:
         .collect();
     output.print(&json!({ "providers": json }), |out| {
         reports.iter().try_for_each(|report| {
-            let said = if report.error.is_empty() { "opens the root key" } else { report.error.as_str() };
+            let said = if report.error.is_empty() { "unwraps the root key" } else { report.error.as_str() };
             writeln!(out, "{}: {said}", provider_text(&name(report)))
         })
     })
@@ -85,7 +93,7 @@ pub(super) fn write_status(out: &mut dyn Write, address: &str, status: &pb::Seal
         return writeln!(out, "{address}: node {node} is not sealed");
     }
     if *shares_given > 0 {
-        return writeln!(out, "{address}: node {node} is sealed, {shares_given} of {shares_needed} shares given");
+        return writeln!(out, "{address}: node {node} is sealed, {shares_given} of {shares_needed} shares entered");
     }
     let why = if status.why.is_empty() { String::new() } else { format!(": {}", status.why) };
     writeln!(out, "{address}: node {node} is sealed{why}")

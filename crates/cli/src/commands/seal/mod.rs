@@ -78,7 +78,10 @@ async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()
             let nodes = Nodes::of(&connection)?;
             let reports = nodes.verify(credentials(&nodes, attended, Wanted::EachSet).await?).await?;
             display::reports(&reports, output)?;
-            anyhow::ensure!(reports.iter().any(|report| report.error.is_empty()), "no provider opens the root key");
+            anyhow::ensure!(
+                reports.iter().any(|report| report.error.is_empty()),
+                "no provider can unwrap the root key"
+            );
             Ok(())
         }
         ProviderCommand::Add { kind, create_key, passphrase, shares, threshold, attended, connection } => {
@@ -99,9 +102,8 @@ async fn provider(command: ProviderCommand, output: Output) -> anyhow::Result<()
         ProviderCommand::Remove { id, attended, connection } => {
             let nodes = Nodes::of(&connection)?;
             let provider = nodes.providers().await?.into_iter().find(|provider| provider.id == id);
-            let provider = provider.with_context(|| {
-                format!("the keyring has no provider {id}: `conclave operator provider list` shows those that it has")
-            })?;
+            let provider = provider
+                .with_context(|| format!("the keyring has no provider {id}: see `conclave operator provider list`"))?;
             let credentials = credentials(&nodes, attended, Wanted::OneSet).await?;
             display::changed(&nodes.change(Change::RemoveProvider(provider), credentials).await?, output)
         }
@@ -131,7 +133,7 @@ async fn seal_status(nodes: &mut Nodes, exit_code: bool, output: Output) -> anyh
     // Existing scripts list some of the nodes and expect a failure only if one of those does not respond.
     let silent = |told: &&Told| told.status.is_err() && !told.was_found && !told.is_departed;
     let silent = told.iter().filter(silent).count();
-    anyhow::ensure!(silent == 0, "{silent} of the nodes did not answer");
+    anyhow::ensure!(silent == 0, "{silent} of the nodes did not respond");
     let sealed = told.iter().filter(|told| told.is_sealed()).count();
     anyhow::ensure!(sealed == 0 || !exit_code, "{sealed} of the nodes are sealed");
     Ok(())
@@ -187,7 +189,7 @@ fn what_sealing_means(told: &[Told]) -> String {
     ways.sort_unstable();
     ways.dedup();
     let ways = if ways.is_empty() { "`conclave operator unseal`".to_owned() } else { ways.join(" or ") };
-    format!("This seals the whole cluster (nodes: {}). It serves nobody until {ways} has opened it again.", told.len())
+    format!("This seals the whole cluster (nodes: {}). It will serve no requests until you run {ways}.", told.len())
 }
 
 /// The result of sealing one node.
@@ -235,9 +237,9 @@ impl Sealing {
             (None, None) => "a node".to_owned(),
         };
         match (self.error.as_str(), self.was_sealed) {
-            ("", true) => format!("{name}: was sealed already, and stays so until an operator unseals it"),
+            ("", true) => format!("{name}: already sealed; stays sealed until an operator unseals it"),
             ("", false) => format!("{name}: sealed"),
-            (error, true) => format!("{name}: is sealed, but may unseal itself: {error}"),
+            (error, true) => format!("{name}: sealed, but may auto-unseal: {error}"),
             (error, false) => format!("{name}: {error}"),
         }
     }
@@ -259,7 +261,7 @@ async fn rekey(
     let known = nodes.providers().await?;
     let mut old = known.iter().filter(|provider| is_old(provider));
     let (Some(old), None) = (old.next().cloned(), old.next()) else {
-        let which = "which shares? Name their provider with --replaces; `conclave operator provider list` shows them";
+        let which = "specify the shares to replace with --replaces; see `conclave operator provider list`";
         return Err(Usage(which.to_owned()).into());
     };
     let add = pb::AddProvider { provider: Some(new_shares(shares, threshold)), ..pb::AddProvider::default() };
@@ -268,10 +270,10 @@ async fn rekey(
     // Compare only IDs: nodes on different releases describe a provider differently.
     let is_known = |provider: &&pb::Provider| known.iter().any(|one| one.id == provider.id);
     let new = changed.providers.iter().find(|provider| !is_known(provider)).cloned();
-    let new = new.context("the cluster does not say which provider is new")?;
+    let new = new.context("the response does not include the new provider")?;
     let both_count = format!(
-        "the new shares were not typed in, so the old ones stay beside them: {}, and the new {}. Both are good; `conclave \
-         operator provider remove ID` takes one away",
+        "the new shares were not confirmed, so the old ones were kept. Both sets are valid (old: {}; new: {}). \
+         Remove one with `conclave operator provider remove ID`",
         provider_text(&old),
         provider_text(&new)
     );
@@ -280,7 +282,9 @@ async fn rekey(
     drop(changed);
 
     let wanted = usize::from(threshold);
-    prompt::tell(&format!("To show that they were kept, type in {wanted} of the new shares. The old ones go then."))?;
+    prompt::tell(&format!(
+        "Enter {wanted} of the new shares to confirm that they were saved. The old shares will then be removed."
+    ))?;
     let mut typed_in = Vec::with_capacity(wanted);
     let mut shares = Shares::of([new.id.as_str()]);
     while typed_in.len() < wanted {
@@ -291,10 +295,10 @@ async fn rekey(
     let report = reports.iter().find(|report| report.provider.as_ref().is_some_and(|provider| provider.id == new.id));
     match report.map(|report| report.error.as_str()) {
         Some("") => {}
-        Some(error) => anyhow::bail!("the new shares do not open the root key ({error}); {} stays", old.id),
-        None => anyhow::bail!("provider {} is gone", new.id),
+        Some(error) => anyhow::bail!("the new shares cannot unwrap the root key ({error}); {} was kept", old.id),
+        None => anyhow::bail!("provider {} no longer exists", new.id),
     }
-    let under_way = "the old shares were about to go: `conclave operator provider list` shows which ones count";
+    let under_way = "the old shares may have been removed: check with `conclave operator provider list`";
     prompt::if_interrupted(Some(under_way.to_owned()));
     let changed = nodes.change(Change::RemoveProvider(old), given()).await?;
     prompt::if_interrupted(None);

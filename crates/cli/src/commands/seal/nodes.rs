@@ -23,7 +23,7 @@ const ANSWER_TIME: Duration = Duration::from_secs(90);
 /// Timeout for a status request.
 const STATUS_TIME: Duration = Duration::from_secs(10);
 /// Shown for a listed node that is unreachable and no longer a member.
-pub(super) const DEPARTED: &str = "it does not answer, and the cluster has no such member";
+pub(super) const DEPARTED: &str = "unreachable, and not a member of the cluster";
 /// Maximum response size.
 const ANSWER_BYTES: usize = 1 << 20;
 
@@ -161,7 +161,7 @@ impl Nodes {
 
     fn client(&self, address: &str) -> Result<SealClient<Channel>, Status> {
         let node = self.nodes.iter().find(|node| node.address == address);
-        node.map(Node::client).ok_or_else(|| Status::not_found(format!("{address} was never asked")))
+        node.map(Node::client).ok_or_else(|| Status::not_found(format!("{address} is not a known node")))
     }
 
     /// Returns the sealed members, according to the first unsealed node that responds.
@@ -212,7 +212,7 @@ impl Nodes {
         F: Future<Output = Result<Response<T>, Status>>,
     {
         // Prefer an error returned by a node to another node's connection failure.
-        let (mut last, mut is_word) = ("no node was named".to_owned(), false);
+        let (mut last, mut is_word) = ("no endpoints were specified".to_owned(), false);
         for node in &self.nodes {
             match within(ANSWER_TIME, ask(node.client())).await {
                 Ok(answer) => return Ok(answer.into_inner()),
@@ -226,7 +226,7 @@ impl Nodes {
                 Err(status) => anyhow::bail!("{}: {}", node.address, status.message()),
             }
         }
-        anyhow::bail!("no node serves this: {last} (`conclave operator seal-status` shows all of them)")
+        anyhow::bail!("no node can serve this request: {last} (see `conclave operator seal-status`)")
     }
 }
 
@@ -266,7 +266,7 @@ fn root_cause(status: &Status) -> String {
 }
 
 async fn within<T>(limit: Duration, answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    let timed_out = |_| Err(Status::deadline_exceeded("no answer in time"));
+    let timed_out = |_| Err(Status::deadline_exceeded("request timed out"));
     tokio::time::timeout(limit, answer).await.unwrap_or_else(timed_out)
 }
 

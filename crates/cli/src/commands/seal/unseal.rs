@@ -174,7 +174,7 @@ impl Unsealing<'_> {
             self.is_sealed(told) || (is_silent(told) && is_named && !told.is_departed)
         };
         let name = |told: &Told| match told.is_silent() {
-            true => format!("{}, which does not answer", told.name()),
+            true => format!("{}, which is unreachable", told.name()),
             false => told.name(),
         };
         let left: Vec<String> = told.iter().filter(is_left).map(name).collect();

@@ -437,7 +437,7 @@ impl FreshnessArgs {
     pub(crate) fn consistency(self) -> Result<Consistency, Usage> {
         match (self.consistency, self.max_age) {
             (ConsistencyArg::Stale, max_age) => Ok(Consistency::Stale { max_age }),
-            (_, Some(_)) => Err(Usage("--max-age is for --consistency stale".to_owned())),
+            (_, Some(_)) => Err(Usage("--max-age requires --consistency stale".to_owned())),
             (ConsistencyArg::Linearizable, None) => Ok(Consistency::Linearizable),
             (ConsistencyArg::Lease, None) => Ok(Consistency::Lease),
         }
@@ -446,7 +446,9 @@ impl FreshnessArgs {
 
 fn seconds(text: &str) -> Result<Duration, String> {
     let seconds = text.strip_suffix('s').unwrap_or(text).parse::<u32>();
-    seconds.map(|seconds| Duration::from_secs(seconds.into())).map_err(|_| "whole seconds, such as 5s".to_owned())
+    seconds
+        .map(|seconds| Duration::from_secs(seconds.into()))
+        .map_err(|_| "expected whole seconds, such as 5s".to_owned())
 }
 
 /// Password generation options.

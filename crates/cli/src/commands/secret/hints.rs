@@ -30,7 +30,7 @@ pub(crate) async fn on_secret(error: anyhow::Error, secret_id: &str, connection:
             Some(in_deletion(secret_id, connection).await)
         }
         Some(ErrorCode::OutcomeUnknown) => {
-            Some(format!("it may have been done: `conclave secret describe {secret_id}` shows it"))
+            Some(format!("the request may have succeeded: check with `conclave secret describe {secret_id}`"))
         }
         _ => None,
     };
@@ -41,14 +41,14 @@ pub(crate) async fn on_secret(error: anyhow::Error, secret_id: &str, connection:
 }
 
 async fn not_found(secret_id: &str, connection: &Connection) -> String {
-    let region = connection.region.as_deref().unwrap_or("the cluster's first region");
+    let region = connection.region.as_deref().unwrap_or("the cluster's default region");
     let near = match connect(connection) {
         Ok(client) => near(secret_id, &client).await,
         Err(_) => Vec::new(),
     };
     match near.is_empty() {
-        true => format!("there is no secret {secret_id} in {region}; `conclave secret list` shows all"),
-        false => format!("there is no secret {secret_id} in {region}; near it: {}", near.join(", ")),
+        true => format!("there is no secret {secret_id} in {region}; see `conclave secret list`"),
+        false => format!("there is no secret {secret_id} in {region}; similar names: {}", near.join(", ")),
     }
 }
 
@@ -94,7 +94,7 @@ async fn in_deletion(secret_id: &str, connection: &Connection) -> String {
         Some(SecretDescription { deleted_date: Some(at), .. }) => format!("it was deleted on {}; ", day(at)),
         _ => String::new(),
     };
-    format!("{since}`conclave secret restore {secret_id}` brings it back until its recovery window ends")
+    format!("{since}`conclave secret restore {secret_id}` can restore it until its recovery window ends")
 }
 
 #[cfg(test)]

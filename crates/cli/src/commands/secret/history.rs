@@ -64,7 +64,7 @@ pub(crate) async fn changes(client: &Client, secret_id: &str, others: &[String])
         [other] => (own(), GetSecretValue::new(other)),
         [from, to, ..] => {
             let number = |text: &str| {
-                text.parse().map_err(|_| Usage("give two numbers of versions, or one other secret".to_owned()))
+                text.parse().map_err(|_| Usage("specify two version numbers or one other secret".to_owned()))
             };
             let (from, to, versions) = (number(from)?, number(to)?, versions(client, secret_id).await?);
             let version =
@@ -114,8 +114,9 @@ pub(crate) async fn roll_back(
             !label_only && client.describe_secret(secret_id).await?.rotation.is_some_and(|rotation| rotation.enabled);
         anyhow::ensure!(
             !is_rotated,
-            "{secret_id} is rotated, and the database has the password of version {}: `conclave secret rotation {} --rollback` changes both \
-             while a rotation is unfinished, and `--label-only` moves the label alone",
+            "{secret_id} has rotation enabled, and the database uses the password from version {}: run `conclave \
+             secret rotation {} --rollback` to revert both during an unfinished rotation, or pass `--label-only` to \
+             move only the label",
             current.number,
             quoted(secret_id)
         );
@@ -123,5 +124,5 @@ pub(crate) async fn roll_back(
     }
     let changed = client.update_secret_version_stage(request).await?;
     let json = json!({ "ARN": changed.arn, "Name": changed.name, "Number": to, "VersionId": wanted.version_id });
-    output.print_done(&json, &format!("version {to} of {} is the current one", changed.name), &wanted.version_id)
+    output.print_done(&json, &format!("version {to} of {} is now current", changed.name), &wanted.version_id)
 }

@@ -35,7 +35,7 @@ use crate::output::{Output, Table, stdio};
 use crate::parser::values::pair;
 use crate::prompt;
 
-const NOTHING_TO_CHANGE: &str = "what is to change? Give --description, --kms-key-id or --from-file";
+const NOTHING_TO_CHANGE: &str = "nothing to update: specify --description, --kms-key-id or --from-file";
 
 /// Runs a secret command. JSON output uses the field names of the AWS API, with RFC 3339 dates.
 pub(crate) fn run(command: SecretCommand, output: Output) -> anyhow::Result<()> {
@@ -146,7 +146,7 @@ fn answer(command: SecretCommand, output: Output) -> Pin<Box<dyn Future<Output =
             }
             SecretCommand::Delete { secret_id, recovery_window_in_days, force, yes, connection } => {
                 if force && !yes {
-                    prompt::confirm(&format!("Nothing brings {secret_id} back from this."), "delete")?;
+                    prompt::confirm(&format!("This permanently deletes {secret_id} and cannot be undone."), "delete")?;
                 }
                 let mut request = DeleteSecret::new(secret_id);
                 if let Some(days) = recovery_window_in_days {
@@ -253,7 +253,7 @@ fn read_value(args: &ValueArgs) -> anyhow::Result<SecretValue> {
         return Ok(SecretValue::binary(bytes.expose_secret()));
     }
     SecretValue::string_from_utf8(bytes.expose_secret())
-        .map_err(|_| Usage("the value is not UTF-8 text; give --binary".to_owned()).into())
+        .map_err(|_| Usage("the value is not UTF-8 text; use --binary".to_owned()).into())
 }
 
 async fn create(client: &Client, request: CreateSecret, output: Output) -> anyhow::Result<()> {
@@ -297,11 +297,11 @@ fn member<'a>(secret: &'a Secret, field: &str) -> anyhow::Result<&'a RawValue> {
     let text = secret.value.expose_str().unwrap_or_default();
     // Discard the parser's error, which could quote the secret.
     let Ok(mut members) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) else {
-        anyhow::bail!("the value of {} is no JSON object, so it has no field {field}", secret.name);
+        anyhow::bail!("the value of {} is not a JSON object, so it has no field {field}", secret.name);
     };
     members.remove(field).with_context(|| {
         let names = members.keys().map(|name| stdio::escape(name)).collect::<Vec<_>>().join(", ");
-        format!("{} has no field {field}; it has {names}", secret.name)
+        format!("{} has no field {field}; available fields: {names}", secret.name)
     })
 }
 
@@ -420,8 +420,8 @@ async fn delete(client: &Client, request: DeleteSecret, forced: bool, output: Ou
     let json = json!({ "ARN": deleted.arn, "Name": deleted.name, "DeletionDate": date });
     let name = deleted.name;
     let sentence = match forced {
-        true => format!("{name}: deleted for ever"),
-        false => format!("{name}: deleted; until {date} `conclave secret restore {name}` brings it back"),
+        true => format!("{name}: permanently deleted"),
+        false => format!("{name}: scheduled for deletion; to undo, run `conclave secret restore {name}` before {date}"),
     };
     output.print_done(&json, &sentence, &format!("{name}: deletion date {date}"))
 }
@@ -445,7 +445,7 @@ async fn recover(
     });
     let policy = if recovered.policy_restored { "; its resource policy was restored" } else { "" };
     let sentence =
-        format!("{}: saved as version {version}, with the value in the backup of {at}{policy}", recovered.name);
+        format!("{}: saved as version {version}, with the value from the backup of {at}{policy}", recovered.name);
     output.print_done(&json, &sentence, version)
 }
 

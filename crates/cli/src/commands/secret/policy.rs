@@ -117,7 +117,7 @@ async fn validate(client: &Client, secret_id: Option<String>, document: String, 
     output.print(&json, |out| {
         findings.iter().try_for_each(|finding| writeln!(out, "{}: {}", finding.check_name, finding.error_message))
     })?;
-    if passed { Ok(()) } else { anyhow::bail!("the policy has not passed") }
+    if passed { Ok(()) } else { anyhow::bail!("the policy failed validation") }
 }
 
 fn print_changed(changed: &ChangedSecret, output: Output) -> anyhow::Result<()> {

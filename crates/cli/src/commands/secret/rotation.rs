@@ -82,8 +82,8 @@ pub(crate) async fn cancel(client: &Client, secret_id: String, output: Output) -
     print(&client.cancel_rotate_secret(secret_id).await?, output)
 }
 
-const NOT_AT_REST: &str = "the secret is not rotated, or a rotation of it was left unfinished, and a request for a test would \
-                           change that; `conclave rotator test` tries its value without";
+const NOT_AT_REST: &str = "rotation is disabled or unfinished for this secret, and a dry run would restart it; use `conclave rotator \
+     test` to test the value without side effects";
 
 /// Retries, cancels, rolls back or tests a rotation, or shows its status.
 pub(crate) async fn progress(
@@ -145,12 +145,12 @@ fn show(out: &mut dyn Write, report: &RotationReport) -> io::Result<()> {
         return writeln!(out, "{} was never configured for rotation", report.name);
     };
     let function = report.lambda_arn.as_deref().unwrap_or("-");
-    writeln!(out, "{}: {} by {function}", report.name, if enabled { "rotated" } else { "not rotated any more" })?;
+    writeln!(out, "{}: {} by {function}", report.name, if enabled { "rotated" } else { "no longer rotated" })?;
     if let Some(next) = report.next_rotation_date {
         writeln!(out, "next rotation by {}", date(next))?;
     }
     let Some(progress) = &report.progress else { return Ok(()) };
-    writeln!(out, "{} of version {}, begun {}", progress.task, progress.version_id, date(progress.began))?;
+    writeln!(out, "{} of version {}, started {}", progress.task, progress.version_id, date(progress.began))?;
     for done in &progress.done {
         writeln!(out, "  {:<13} done {}", done.step, date(done.at))?;
     }
@@ -165,19 +165,20 @@ fn show_halt(out: &mut dyn Write, report: &RotationReport, progress: &RotationPr
     match (&progress.ended, progress.retry_at) {
         (None, Some(at)) => writeln!(
             out,
-            "{} has failed {} times and is tried again {}; --retry does it now",
+            "{} has failed {} times; next attempt at {}, or use --retry to retry now",
             progress.step,
             progress.failures,
             date(at)
         ),
-        (None, None) => writeln!(out, "{} is under way", progress.step),
+        (None, None) => writeln!(out, "{} is in progress", progress.step),
         (Some((at, result)), _) => {
             writeln!(out, "{result} {}", date(*at))?;
             let Some(version) = &report.pending_version_id else { return Ok(()) };
-            let by_itself = report.next_rotation_date.map_or("", |_| "it is taken up again by the next window, ");
+            let by_itself = report.next_rotation_date.map_or("", |_| "it will be retried in the next window; ");
             writeln!(
                 out,
-                "version {version} still has AWSPENDING: {by_itself}--retry does it now, --rollback gives it up"
+                "version {version} is still labeled AWSPENDING: {by_itself}use --retry to retry now or --rollback \
+                 to discard it"
             )
         }
     }

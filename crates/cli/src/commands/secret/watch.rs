@@ -10,8 +10,8 @@ use types::report::Usage;
 use super::json::{description_json, secret_json};
 use crate::output::{Output, note, stdio};
 
-const NOTHING: &str = "what is to be watched? Give names, or --prefix; --prefix \"\" means all secrets";
-const ONLY_IN_JSON: &str = "values are only in JSON: give --output json too";
+const NOTHING: &str = "nothing to watch: specify secret names or --prefix; --prefix \"\" matches all secrets";
+const ONLY_IN_JSON: &str = "--values requires --output json";
 
 pub(crate) struct Wanted {
     pub(crate) secret_ids: Vec<String>,
@@ -58,7 +58,7 @@ async fn print(client: &Client, wanted: Wanted, output: Output) -> anyhow::Resul
 async fn next(watch: &mut Watch) -> anyhow::Result<Option<WatchEvent>> {
     while let Some(event) = watch.next().await {
         match event? {
-            WatchEvent::Interrupted(error) => note(&format!("no node tells changes at the moment: {error}")),
+            WatchEvent::Interrupted(error) => note(&format!("the watch was interrupted, reconnecting: {error}")),
             event => return Ok(Some(event)),
         }
     }

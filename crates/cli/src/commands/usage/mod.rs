@@ -23,7 +23,7 @@ pub(crate) fn run(command: UsageCommand, output: Output) -> anyhow::Result<()> {
             _ => {
                 table(&report).write(out)?;
                 let so_far = if report.estimated { " so far" } else { "" };
-                writeln!(out, "total of {}{so_far}: {} {}", report.month, report.total_cost, report.currency)
+                writeln!(out, "total for {}{so_far}: {} {}", report.month, report.total_cost, report.currency)
             }
         })
     }))

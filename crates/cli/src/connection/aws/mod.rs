@@ -86,7 +86,10 @@ impl Settings {
         let (access_key, problem) = match access_key {
             Ok(None) if sources.profile.has_files() => (
                 None,
-                Some(format!("who are you? No client certificate is set, and {}", sources.profile.missing_key())),
+                Some(format!(
+                    "no credentials found: no client certificate is set, and {}",
+                    sources.profile.missing_key()
+                )),
             ),
             Ok(access_key) => (access_key, None),
             Err(problem) => (None, Some(problem)),

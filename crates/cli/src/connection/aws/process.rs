@@ -27,7 +27,7 @@ struct Output {
 /// There is no timeout, because the program may prompt for a password or an MFA code.
 pub(super) fn run(command_line: &str, profile: &str) -> Result<AccessKey, String> {
     let words = shlex::split(command_line).ok_or("has an unbalanced quote")?;
-    let (program, arguments) = words.split_first().ok_or("names no program")?;
+    let (program, arguments) = words.split_first().ok_or("does not specify a program")?;
     // Piped stdin carries a secret value for this command, so the child must not consume it.
     let stdin = if io::stdin().is_terminal() { Stdio::inherit() } else { Stdio::null() };
     let failed = |error: io::Error| format!("cannot be run: {program}: {error}");

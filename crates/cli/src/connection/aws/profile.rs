@@ -183,7 +183,7 @@ impl Profile {
         if let Some(services) = self.setting("services")
             && let Some(name) = services.text()?
         {
-            let missing = || format!("names [services {name}], which is not in {}", self.config.path.display());
+            let missing = || format!("refers to [services {name}], which is not in {}", self.config.path.display());
             let section = self.config.section(|header| is_header(header, "services", &name));
             let settings = section.ok_or_else(|| services.error(&missing()))?.setting(service);
             of_service = settings.and_then(|settings| settings.nested("endpoint_url"));
@@ -226,7 +226,9 @@ impl Profile {
         let Some(setting) = keys.iter().find_map(|key| self.setting(key)) else { return Ok(()) };
         let export = format!("`aws configure export-credentials --profile {} --format env`", self.name);
         let login = match setting.key {
-            "role_arn" => ". For a role of the cluster, use the source profile and `conclave login --role-arn ARN`",
+            "role_arn" => {
+                ". To assume a role in the cluster, use the source profile and `conclave login --role-arn ARN`"
+            }
             _ => "",
         };
         Err(setting.error(&format!("is not supported: put the credentials into the environment with {export}{login}")))

@@ -25,7 +25,7 @@ impl CursorFile {
         };
         let saved = read.unwrap_or_else(|error| {
             let (path, error) = (path.display(), format!("{error:#}"));
-            tracing::warn!(%path, error, "cannot read the cursor of an audit sink; all records will be sent again");
+            tracing::warn!(%path, error, "cannot read an audit sink's cursor; all records will be sent again");
             0
         });
         Self { path, saved, is_failing: false }
@@ -44,7 +44,7 @@ impl CursorFile {
             Err(_) if self.is_failing => {}
             Err(error) => {
                 let error = format!("{error:#}");
-                tracing::warn!(error, "cannot save the cursor of an audit sink; a restart will send duplicates");
+                tracing::warn!(error, "cannot save an audit sink's cursor; a restart will send duplicates");
                 self.is_failing = true;
             }
         }

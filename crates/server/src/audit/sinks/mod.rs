@@ -85,7 +85,7 @@ impl Sinks {
                 drop(alive);
             };
             let thread = std::thread::Builder::new().name(format!("audit-{name}"));
-            thread.spawn(work).context("cannot spawn the thread of an audit sink")?;
+            thread.spawn(work).context("cannot spawn an audit sink thread")?;
         }
         Ok(RunningSinks { progress, stop, exited })
     }

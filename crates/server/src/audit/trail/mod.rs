@@ -143,7 +143,7 @@ pub(crate) async fn keep_anchors(replica: Replica, trail: Arc<NodeTrail>) {
             Err(error) => {
                 failures += 1;
                 if failures == WARN_AFTER_FAILURES {
-                    tracing::warn!(%error, "new audit records cannot be anchored, so changes to them would go unnoticed");
+                    tracing::warn!(%error, "cannot anchor new audit records; tampering with them would go undetected");
                 }
             }
         }
@@ -176,7 +176,7 @@ pub(crate) async fn keep_copies(replica: Replica, trail: Arc<NodeTrail>) {
                     let count = failures.entry(peer).or_insert(0);
                     *count += 1;
                     if *count == WARN_AFTER_FAILURES {
-                        tracing::warn!(%peer, error = format!("{error:#}"), "the audit records of a peer cannot be copied");
+                        tracing::warn!(%peer, error = format!("{error:#}"), "cannot copy audit records from a peer");
                     }
                 }
             }
@@ -213,7 +213,7 @@ async fn copy_from(
             Ok(ticket) => return Ok(ticket.durable().await.map(|()| false)?),
             Err(unread) if !unread.is_proved() => return Err(unread.into()),
             Err(contradiction) => {
-                tracing::error!(%peer, "{contradiction}: its audit trail was changed, and is copied no more");
+                tracing::error!(%peer, "{contradiction}: its audit trail was modified and will no longer be copied");
                 changed.insert(contradiction.node);
             }
         }

@@ -23,15 +23,15 @@ pub(super) async fn merge_all(trail: &Arc<NodeTrail>, members: &BTreeSet<NodeId>
     let Some(data_dir) = trail.dir().parent() else { return };
     let dirs = match former_trails(data_dir) {
         Ok(dirs) => dirs,
-        Err(error) => return tracing::error!(%error, "the data directory cannot be searched for former audit trails"),
+        Err(error) => return tracing::error!(%error, "cannot search the data directory for former audit trails"),
     };
     for dir in dirs {
         match merge(&dir, trail, members).await {
-            Ok(()) => tracing::info!(dir = %dir.display(), "the former audit trail is merged, and may be deleted"),
+            Ok(()) => tracing::info!(dir = %dir.display(), "merged a former audit trail; it can now be deleted"),
             Err(error) => tracing::error!(
                 dir = %dir.display(),
                 error = format!("{error:#}"),
-                "the former audit trail cannot be merged. Keep it: it may be the only copy of some records"
+                "cannot merge a former audit trail. Keep it: it may be the only copy of some records"
             ),
         }
     }

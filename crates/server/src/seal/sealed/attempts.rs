@@ -30,10 +30,10 @@ impl Attempts {
     pub(super) fn begin(self: &Arc<Self>, client: &ClientIdentity) -> Result<Attempt, String> {
         let mut clients = self.clients();
         if clients.contains(client) {
-            return Err("another attempt of this client is under way".to_owned());
+            return Err("this client already has an unseal attempt in progress".to_owned());
         }
         if clients.len() >= CLIENTS {
-            return Err("too many clients try to unseal the node".to_owned());
+            return Err("too many clients are trying to unseal the node".to_owned());
         }
         clients.insert(client.clone());
         Ok(Attempt { attempts: self.clone(), client: client.clone() })

@@ -60,7 +60,7 @@ const FAILED_ATTEMPT: Duration = Duration::from_secs(1);
 const SEALED: &str = "The node is sealed.";
 const BY_AN_OPERATOR: &str = "an operator has sealed the node";
 const NO_PEER: &str =
-    "no peer is known yet: unseal the node once by hand, and it asks its peers from the next start on";
+    "no peers are known yet: unseal the node manually once, and it will ask its peers on later starts";
 
 /// Tries to unseal with the configured providers. The inner error explains why the node stays sealed.
 ///
@@ -102,7 +102,7 @@ pub(crate) fn keyring(config: &Config) -> anyhow::Result<Keyring> {
     let keyring = Keyring::load(&config.keys.keyring).context("the node cannot be unsealed")?;
     anyhow::ensure!(
         keyring.cluster() == config.cluster.id,
-        "keyring {} is of cluster {}, and the configuration of {}",
+        "keyring {} belongs to cluster {}, but the configuration is for cluster {}",
         config.keys.keyring.display(),
         keyring.cluster(),
         config.cluster.id
@@ -192,7 +192,7 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
                 // Unsealing succeeded, but some configured providers may have failed.
                 let failed = unsealed.failures.iter().map(key_service::ProviderFailure::with_causes);
                 for failure in failed.chain(at_hand.failures) {
-                    tracing::warn!(failure, opened_by = %unsealed.opened_by, "a provider of the root key has failed");
+                    tracing::warn!(failure, opened_by = %unsealed.opened_by, "a root key provider failed");
                 }
                 Ok(unsealed.barrier)
             }
@@ -210,8 +210,8 @@ async fn unattended(config: &Arc<Config>) -> Result<Barrier, String> {
 fn put_back(keyring: &Path) -> String {
     let keyring = keyring.display();
     format!(
-        "The keyring is another one than the node had last. If it is an older copy, what opens the cluster today may not open \
-         it: copy `keyring` from another node: `scp NODE:{keyring} {keyring}`"
+        "The keyring is not the one that this node last wrote. If it is an older copy, the cluster's current \
+         providers may not unseal it: copy `keyring` from another node with `scp NODE:{keyring} {keyring}`"
     )
 }
 
@@ -223,7 +223,7 @@ async fn from_peers(config: &Config, dialer: &PeerDialer) -> Result<Barrier, Str
     let given = consensus::ask_for_terms(dialer, config.cluster.id, &peers).await;
     let (peer, barrier, keyring) = given.map_err(|error| error.to_string())?;
     keyring::keep_given(config.cluster.id, &config.keys.keyring, keyring.as_ref(), &barrier)?;
-    tracing::warn!(%peer, "the peer has given the barrier terms");
+    tracing::warn!(%peer, "received the barrier key terms from a peer");
     Ok(barrier)
 }
 
@@ -244,7 +244,7 @@ impl SealedNode {
     fn say(&self, why: String) {
         let mut said = lock(&self.why);
         if *said != why {
-            tracing::warn!(why, "the node stays sealed");
+            tracing::warn!(why, "the node is still sealed");
             *said = why;
         }
     }
@@ -288,7 +288,7 @@ impl SealedNode {
     fn is_root(&self, client: &ClientIdentity) -> bool {
         let config = &self.config;
         root_certificates::is_root(&config.keys.keyring, config.cluster.id, client).unwrap_or_else(|error| {
-            self.say(format!("nobody counts as root: {error:#}"));
+            self.say(format!("no client can be recognized as root: {error:#}"));
             false
         })
     }
@@ -350,7 +350,7 @@ impl SealedNode {
 
     fn warn_of_refusal(&self, client: &ClientIdentity, why: &str) {
         if let Some(left_out) = self.refusals.admit() {
-            tracing::warn!(?client, why, left_out, "a client was refused");
+            tracing::warn!(?client, why, left_out, "rejected a client");
         }
     }
 
@@ -444,7 +444,7 @@ impl Seal for Front {
         match taken.map_err(|error| error.to_string()).flatten() {
             Ok(unsealed) => {
                 if unsealed {
-                    tracing::warn!(?client, "a client has unsealed the node");
+                    tracing::warn!(?client, "node unsealed by a client");
                 }
                 Ok(Response::new(self.0.status(&client, !unsealed)))
             }
@@ -459,11 +459,11 @@ impl Seal for Front {
     async fn seal(&self, request: tonic::Request<pb::SealRequest>) -> Result<Response<pb::SealResponse>, Status> {
         let client = must_be_known(&request)?.clone();
         if !self.0.is_root(&client) {
-            return Err(self.0.only_root(&client, "the node is sealed, and only root may have it stay so"));
+            return Err(self.0.only_root(&client, "the node is already sealed, and only root may make it stay sealed"));
         }
         let data_dir = self.0.config.node.data_dir.clone();
         let marked = tokio::task::spawn_blocking(move || keyring::mark(&data_dir)).await.map_err(io::Error::other);
-        let error = marked.flatten().err().map(|error| format!("the seal cannot be kept: {error}"));
+        let error = marked.flatten().err().map(|error| format!("cannot persist the seal: {error}"));
         if error.is_none() {
             self.0.say(BY_AN_OPERATOR.to_owned());
         }

@@ -35,7 +35,7 @@ impl Shares {
             return Ok(Some(shares));
         }
         self.sets.push(shares);
-        if is_known { Err(format!("share {index} was given already")) } else { Ok(None) }
+        if is_known { Err(format!("share {index} has already been submitted")) } else { Ok(None) }
     }
 
     /// Returns the share count and threshold of the most recently updated set, or zeros if there is none.

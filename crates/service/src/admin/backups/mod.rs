@@ -55,7 +55,7 @@ const KEEP_SECONDS: std::ops::RangeInclusive<u64> = 60 * 60..=10 * 365 * 24 * 60
 const PLACE_CHARS: usize = 1_024;
 /// Maximum size of an object store's CA bundle.
 const AUTHORITIES_BYTES: usize = 64 << 10;
-const NOT_READABLE: &str = "This is not the beginning of a backup";
+const NOT_READABLE: &str = "Invalid backup header";
 
 /// A backup that is being streamed to a client.
 pub struct BackupPieces {
@@ -67,7 +67,7 @@ pub struct BackupPieces {
 
 impl std::fmt::Debug for BackupPieces {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "BackupPieces({} secrets)", self.secrets)
+        write!(f, "BackupDownload({} secrets)", self.secrets)
     }
 }
 
@@ -109,7 +109,7 @@ impl Service {
         authorize(&ctx, Action::CreateBackup, &OfCluster, &mut record.decision)?;
         let failed = |error: consensus::BackupFailed| ApiError::new(ErrorCode::ServiceUnavailable, error.to_string());
         let backup = Box::pin(replica.backup(consensus::Series::default(), deadline(caller))).await.map_err(failed)?;
-        administration(Action::CreateBackup, &ctx, "everything, encrypted");
+        administration(Action::CreateBackup, &ctx, "encrypted backup of all data");
         let secrets = backup.secrets();
         Ok(BackupPieces { secrets, pieces: backup.into_pieces().map(move |piece| piece.map_err(failed)).boxed() })
     }
@@ -266,7 +266,7 @@ impl Administration for ListBackups {
     ) -> Result<ListBackupsOutput, ApiError> {
         let failed = |why: String| ApiError::new(ErrorCode::InvalidRequest, why);
         let schedule = service.replica().local_state().state.backup_schedule().cloned();
-        let schedule = schedule.ok_or_else(|| failed("There is no schedule of backups.".to_owned()))?;
+        let schedule = schedule.ok_or_else(|| failed("No backup schedule is configured.".to_owned()))?;
         let place = destination::of(&service.pipeline, &schedule.terms).await.map_err(failed)?;
         let listed = try_join(place.list_of(service.replica().cluster()), destination::unlisted_versions(&place));
         let listed = tokio::time::timeout(limits::REQUEST_DEADLINE, Box::pin(listed)).await;
@@ -305,7 +305,9 @@ impl Administration for RewrapBackup {
         // Another keyring of the same cluster could have different barrier keys under the same term numbers.
         let sealed = backup.must_be_sealed_by(service.pipeline.barrier());
         sealed.map_err(|_| {
-            refused("This cluster has not sealed the backup, or has retired its barrier term.".to_owned())
+            refused(
+                "The backup was not encrypted by this cluster, or its barrier key term has been retired.".to_owned(),
+            )
         })?;
         let (replica, header) = (service.replica().clone(), backup.header().clone());
         let keyring = tasks::blocking(move || replica.keyring()).await;
@@ -374,7 +376,7 @@ impl Write for RemoveBackupSchedule {
     }
 
     fn output(applied: Applied, _: &Self::Request, ctx: &RequestContext<'_>) -> Option<Self::Output> {
-        administration(Self::ACTION, ctx, "no more backups by schedule");
+        administration(Self::ACTION, ctx, "backup schedule removed");
         (applied == Applied::BootNoted).then_some(())
     }
 }
@@ -398,18 +400,18 @@ fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
     let refused = |why: &str| Err(ApiError::validation(why));
     let texts = [Some(&terms.to), terms.endpoint.as_ref(), terms.region.as_ref(), terms.full.as_ref()];
     if texts.into_iter().flatten().any(|text| text.chars().count() > PLACE_CHARS) {
-        return refused("schedule: a text is too long");
+        return refused("schedule: a field is too long");
     }
     let times = Times::of(&terms).map_err(|invalid| ApiError::validation(format!("full: {invalid}")))?;
     terms.extended_cron = times.has_extended_cron();
     if times.is_never() {
-        return refused("schedule: it has no times; give full, every_seconds or both");
+        return refused("schedule: specify full, every_seconds or both");
     }
     if terms.every_seconds.is_some_and(|every| !EVERY_SECONDS.contains(&every)) {
-        return refused("every_seconds: the time between two backups is a minute to 30 days");
+        return refused("every_seconds: the backup interval must be between 1 minute and 30 days");
     }
     if !KEEP_SECONDS.contains(&terms.keep_seconds) {
-        return refused("keep_seconds: backups are kept for an hour to 10 years");
+        return refused("keep_seconds: the retention period must be between 1 hour and 10 years");
     }
     check_place(&terms)?;
     Ok(terms)
@@ -418,16 +420,16 @@ fn terms(input: BackupScheduleInput) -> Result<BackupTerms, ApiError> {
 fn check_place(terms: &BackupTerms) -> Result<(), ApiError> {
     if !Place::is_bucket(&terms.to) {
         if terms.virtual_hosted {
-            return Err(ApiError::validation("virtual_hosted: it applies only to s3://bucket/prefix"));
+            return Err(ApiError::validation("virtual_hosted: applies only to s3://bucket/prefix"));
         }
         let is_whole = terms.to.starts_with('/') && terms.endpoint.is_none() && terms.authorities.is_none();
-        let why = "place: it is the whole path of a directory on the nodes, or s3://bucket/prefix";
+        let why = "place: must be an absolute directory path on the nodes, or s3://bucket/prefix";
         return if is_whole { Ok(()) } else { Err(ApiError::validation(why)) };
     }
     if let Some(authorities) = &terms.authorities {
         let is_usable = authorities.len() <= AUTHORITIES_BYTES && net::tls::client_config(authorities, None).is_ok();
         if !is_usable {
-            return Err(ApiError::validation("certificate_authorities: they are certificates in PEM"));
+            return Err(ApiError::validation("certificate_authorities: must be PEM-encoded certificates"));
         }
     }
     let place = Bucket::new(&terms.to, &store(terms), None, Arc::new(|_, _| false));

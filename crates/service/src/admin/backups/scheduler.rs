@@ -62,7 +62,7 @@ pub(super) async fn run(pipeline: Weak<Pipeline<Replica>>) {
         let overdue = is_overdue(schedule, progress, now);
         if overdue && !was_overdue {
             let why = progress.and_then(|progress| progress.failure.as_ref()).map(|failure| &*failure.reason);
-            tracing::warn!(place = &*schedule.terms.to, why, "two scheduled backups are missing");
+            tracing::warn!(place = &*schedule.terms.to, why, "two scheduled backups were missed");
         }
         was_overdue = overdue;
         if has_new_provider || is_due(schedule, progress, now) {
@@ -88,11 +88,11 @@ async fn take_turn(
         Ok(progress) => {
             let made = progress.last.as_ref().map(|made| (&*made.name, made.bytes));
             let (name, bytes) = made.unwrap_or_default();
-            tracing::info!(name, bytes, took = ?began.elapsed(), "a scheduled backup is made and read back");
+            tracing::info!(name, bytes, took = ?began.elapsed(), "scheduled backup stored and verified");
             progress
         }
         Err(reason) => {
-            tracing::warn!(place = &*schedule.terms.to, reason, "a scheduled backup has failed");
+            tracing::warn!(place = &*schedule.terms.to, reason, "scheduled backup failed");
             BackupProgress { failure: Some(failure(&reason, now)), ..before }
         }
     };
@@ -175,7 +175,7 @@ fn audit_failure(copied: Result<(), String>, copier: &mut AuditCopier, now: Time
         // A retry cannot repair these.
         Ok(()) => format!("the backup lacks audit records; run `conclave audit verify`: {}", copier.take_faults()?),
     };
-    tracing::warn!(reason, "the audit trail is not backed up completely");
+    tracing::warn!(reason, "the audit trail backup is incomplete");
     Some(failure(&reason, now))
 }
 
@@ -212,7 +212,7 @@ async fn forget(
     let left = match pipeline.replicated.agreed_time().await {
         Some(now) => place.forget(cluster, keep(&schedule.terms), verified, now).await,
         None => {
-            tracing::warn!("the clocks of too few nodes agree with this leader's: no old backup is deleted");
+            tracing::warn!("skipping backup retention: too few nodes' clocks agree with the leader's");
             place.list_of(cluster).await
         }
     };
@@ -253,7 +253,7 @@ async fn note(pipeline: &Pipeline<Replica>, result: NoteBackup) {
         match pipeline.replicated.propose(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
             Ok(_) => return,
             Err(error) if Instant::now() >= until => {
-                return tracing::warn!(%error, "the state does not know of the last backup");
+                return tracing::warn!(%error, "failed to record the result of the last backup");
             }
             Err(_) => tokio::time::sleep(NOTE_PAUSE).await,
         }

@@ -19,9 +19,9 @@ const URI: Pattern = Pattern {
 };
 /// The URI prefix reserved for nodes and account roots.
 const RESERVED: &str = "conclave://";
-const IS_RESERVED: &str = "Names that begin with conclave:// are given by the cluster itself.";
-const USER_AND_ROLE: &str = "A certificate authenticates a user or a role, not both.";
-const SESSION_WITHOUT_ROLE: &str = "Only a role has sessions: name it, or leave out roleSessionName.";
+const IS_RESERVED: &str = "URIs that start with conclave:// are reserved for the cluster.";
+const USER_AND_ROLE: &str = "A certificate can be bound to a user or a role, but not both.";
+const SESSION_WITHOUT_ROLE: &str = "roleSessionName requires a role. Specify roleName, or omit roleSessionName.";
 
 /// The certificate URI to bind.
 #[derive(Debug)]

@@ -16,7 +16,7 @@ const RESOURCE_CHARS: std::ops::RangeInclusive<usize> = 1..=2_048;
 const ENTRIES: usize = 200;
 const VALUES: usize = 200;
 /// The resource policy affects the decision, and only the owning account may see it.
-const OTHERS: &str = "The resource belongs to another account, which alone can explain decisions on it.";
+const OTHERS: &str = "The resource belongs to another account. Only that account can explain decisions about it.";
 
 /// A hypothetical request whose authorization decision is to be explained.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ pub(crate) fn explain_decision(
     let action = Action::named(&name).ok_or_else(|| invalid(format!("There is no action {name}.")))?;
     let given = resource.filter(|resource| resource != "*");
     if given.is_some() && !has_resource(action) {
-        return Err(invalid(format!("{} is not done to a resource: leave it out.", action.name())));
+        return Err(invalid(format!("{} does not apply to a specific resource. Omit the resource.", action.name())));
     }
     if given.as_deref().and_then(account_of).is_some_and(|owner| owner != namespace.account.to_string()) {
         return Err(invalid(OTHERS.to_owned()));

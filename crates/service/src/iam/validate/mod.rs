@@ -262,7 +262,10 @@ fn document(text: String, kind: Kind) -> Result<Arc<str>, ApiError> {
 fn read_document(text: String, kind: Kind) -> Result<(Arc<str>, Policy), ApiError> {
     if text.len() > limits::IAM_POLICY_BYTES {
         let most = limits::IAM_POLICY_BYTES;
-        return Err(ApiError::new(ErrorCode::LimitExceeded, format!("A policy can have at most {most} bytes.")));
+        return Err(ApiError::new(
+            ErrorCode::LimitExceeded,
+            format!("The policy exceeds the maximum size of {most} bytes."),
+        ));
     }
     match Policy::parse(&text, kind) {
         Ok(policy) => Ok((text.into(), policy)),

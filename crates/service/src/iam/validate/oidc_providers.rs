@@ -75,7 +75,10 @@ pub(crate) fn create_open_id_connect_provider(
     constraints.finish()?;
     tags::check(&tags)?;
     let issuer = url.strip_prefix(SCHEME).filter(|issuer| is_address(issuer)).ok_or_else(|| {
-        invalid("Invalid Open ID Connect Provider URL: it begins with https:// and has neither a query nor a fragment.")
+        invalid(
+            "Invalid Open ID Connect Provider URL: it must start with https:// and must not contain a query or a \
+             fragment.",
+        )
     })?;
     if policy::is_reserved_issuer(issuer) {
         return Err(invalid(
@@ -84,7 +87,7 @@ pub(crate) fn create_open_id_connect_provider(
     }
     let is_fit = |issuer: &String| issuer.len() <= *URL_CHARS.end() && is_url(issuer);
     if !input.token_issuer.as_ref().is_none_or(is_fit) {
-        return Err(invalid("The issuer in the tokens begins with https:// and has at most 255 characters."));
+        return Err(invalid("The token issuer must start with https:// and be at most 255 characters long."));
     }
     let arn = format!("arn:aws:iam::{}:oidc-provider/{issuer}", namespace.account);
     let mut unique: Vec<Arc<str>> = Vec::new();
@@ -170,18 +173,20 @@ pub(crate) fn update_open_id_connect_provider_token_review(
     let Some(server) = input.server else {
         return match (input.server_credential, input.authorities) {
             (None, None) => Ok(IdentityRequest::new(request.entity, None)),
-            _ => Err(invalid("A credential and authorities are for a server, and none is given.")),
+            _ => Err(invalid(
+                "A credential or certificate authorities can only be specified together with an API server.",
+            )),
         };
     };
     if server.len() > *URL_CHARS.end() || !is_url(&server) {
-        return Err(invalid("The address of the API server begins with https:// and has at most 255 characters."));
+        return Err(invalid("The API server URL must start with https:// and be at most 255 characters long."));
     }
     let credential = input.server_credential.map(|given| Plaintext::copy_from(given.expose_secret().trim_ascii()));
     let is_token = |token: &Plaintext| {
         limits::IDENTITY_TOKEN_CHARS.contains(&token.len()) && token.expose_secret().iter().all(u8::is_ascii_graphic)
     };
     let credential = credential.filter(is_token).ok_or_else(|| {
-        invalid("The API server is asked with the token of a service account, in 4 to 20,000 characters.")
+        invalid("The API server credential must be a service account token of 4 to 20,000 characters.")
     })?;
     let asked = ApiServerAsked {
         server: server.trim_end_matches('/').into(),
@@ -244,7 +249,7 @@ fn key_source(
     }
     let is_fit = |url: &String| is_url(url) && url.len() <= *URL_CHARS.end();
     if !keys_url.as_ref().is_none_or(is_fit) {
-        return Err(invalid("The address of the keys begins with https:// and has at most 255 characters."));
+        return Err(invalid("The JWKS URL must start with https:// and be at most 255 characters long."));
     }
     Ok(KeySource {
         keys: keys.map(Arc::from),
@@ -257,7 +262,7 @@ fn authorities(given: Option<String>) -> Result<Option<Arc<str>>, ApiError> {
     let is_pem =
         |pem: &String| pem.len() <= limits::IDENTITY_DOCUMENT_BYTES && net::tls::client_config(pem, None).is_ok();
     if !given.as_ref().is_none_or(is_pem) {
-        return Err(invalid("The certificate authorities are no PEM certificates, or too long."));
+        return Err(invalid("The certificate authorities are not valid PEM certificates, or are too large."));
     }
     Ok(given.map(Arc::from))
 }

@@ -21,10 +21,11 @@ const COMBINATIONS: usize = 10_000;
 const ENTRIES: usize = 200;
 const VALUES: usize = 200;
 
-const NO_ORGANIZATIONS: &str = "Policies of AWS Organizations are not served.";
-const NO_EXCLUSION: &str = "No policy can be left out of a simulation.";
-const ONE_BOUNDARY: &str = "A permissions boundary is one policy.";
-const TOO_MANY: &str = "The simulation has more pairs of an action and a resource than one can have.";
+const NO_ORGANIZATIONS: &str = "AWS Organizations policies are not supported.";
+const NO_EXCLUSION: &str = "Excluding policies from a simulation is not supported.";
+const ONE_BOUNDARY: &str = "Only one permissions boundary policy can be specified.";
+const TOO_MANY: &str =
+    "The simulation has too many combinations of actions and resources. Specify fewer actions or resources.";
 
 /// The parameters of a simulation. Policies are not parsed yet, because parsing as many as fit in a request takes many
 /// time slices.

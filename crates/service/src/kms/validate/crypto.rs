@@ -12,9 +12,9 @@ use crate::kms::messages::{
 use crate::pipeline::resource_id::KeyTarget;
 use crate::pipeline::validate::Constraints;
 
-const NO_ENCLAVES: &str = "Answers for enclaves are not available here.";
-const NO_MODIFIERS: &str = "DryRunModifiers are not available here.";
-const NO_STORES: &str = "Custom key stores are not available here.";
+const NO_ENCLAVES: &str = "The Recipient parameter for enclaves is not supported.";
+const NO_MODIFIERS: &str = "DryRunModifiers are not supported.";
+const NO_STORES: &str = "Custom key stores are not supported.";
 const NO_KEY: &str = "KeyId must not be null";
 const SPEC_OR_BYTES: &str = "Please specify either number of bytes or key spec.";
 const NO_BYTES: &str = "NumberOfBytes is required.";

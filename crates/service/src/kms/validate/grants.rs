@@ -15,10 +15,10 @@ use crate::kms::messages::{
 use crate::pipeline::resource_id::KeyTarget;
 use crate::pipeline::validate::{Constraints, Pattern};
 
-const NO_SERVICES: &str = "Grants for services of AWS are not available here.";
+const NO_SERVICES: &str = "Grants for AWS services are not supported.";
 const NO_GRANTEE: &str = "A GranteePrincipal is required.";
 const NO_RETIRING: &str = "A RetiringPrincipal is required.";
-const TOKEN_OR_GRANT: &str = "Either a GrantToken, or a KeyId and a GrantId are required.";
+const TOKEN_OR_GRANT: &str = "Specify either a GrantToken, or both a KeyId and a GrantId.";
 const NO_SUCH_TOKEN: &str = "The grant token is not valid.";
 const PRINCIPAL: Pattern = Pattern {
     shown: r"^[\w+=,.@:/-]+$",
@@ -143,7 +143,10 @@ pub(crate) fn create_grant(input: CreateGrantInput, namespace: &Namespace) -> Re
     must_be_principal(&grantee)?;
     retiring.as_deref().map_or(Ok(()), must_be_principal)?;
     let operations = operations.into_iter().collect::<Option<Vec<_>>>().ok_or_else(|| {
-        ApiError::new(ErrorCode::Validation, "The grant has operations that keys for encryption do not have.")
+        ApiError::new(
+            ErrorCode::Validation,
+            "The grant includes operations that symmetric encryption keys do not support.",
+        )
     })?;
     let terms = GrantTerms {
         name: name.map(Into::into),

@@ -16,10 +16,10 @@ use crate::pipeline::validate::{Constraints, Pattern};
 
 const TWO_SPECS: &str =
     "You cannot specify KeySpec and CustomerMasterKeySpec in the same request. CustomerMasterKeySpec is deprecated.";
-const SYMMETRIC_ONLY: &str = "Only keys of the KeySpec SYMMETRIC_DEFAULT are available here.";
-const OWN_MATERIAL_ONLY: &str = "Only keys of the Origin AWS_KMS are available here.";
-const ONE_REGION_ONLY: &str = "Multi-Region keys are not available here.";
-const NO_STORES: &str = "Custom and external key stores are not available here.";
+const SYMMETRIC_ONLY: &str = "Only KeySpec SYMMETRIC_DEFAULT is supported.";
+const OWN_MATERIAL_ONLY: &str = "Only Origin AWS_KMS is supported.";
+const ONE_REGION_ONLY: &str = "Multi-Region keys are not supported.";
+const NO_STORES: &str = "Custom and external key stores are not supported.";
 const WITH_SYMMETRIC: &str = "is not compatible with KeySpec SYMMETRIC_DEFAULT";
 
 const KEY_SPECS: &[(&str, Spec)] = &[

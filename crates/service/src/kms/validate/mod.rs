@@ -170,11 +170,11 @@ fn take_page(constraints: &mut Constraints, limit: Option<i64>, default: usize, 
 fn take_context(constraints: &mut Constraints, path: &str, given: Option<BTreeMap<String, String>>) -> Context {
     let pairs = given.unwrap_or_default();
     if pairs.values().any(String::is_empty) {
-        constraints.hidden(path, "Member must have no empty values");
+        constraints.hidden(path, "Member must not have empty values");
     }
     let listed: Vec<(&str, &str)> = pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
     let canonical = EncryptionContext::new(&listed).unwrap_or_else(|error| {
-        constraints.hidden(path, &format!("Member is no encryption context: {error}"));
+        constraints.hidden(path, &format!("Member must be a valid encryption context: {error}"));
         EncryptionContext::default()
     });
     Context { pairs: Arc::new(pairs), canonical }
@@ -219,7 +219,7 @@ fn check_tags(tags: &[Tag]) -> Result<(), ApiError> {
         }
         if !tag.key.chars().chain(tag.value.chars()).all(is_tag_character) {
             return invalid(
-                "Tag keys and values can have only letters, digits, spaces and the characters + - = . _ : / @",
+                "Tag keys and values can contain only letters, digits, spaces and the characters + - = . _ : / @",
             );
         }
         if !keys.insert(&tag.key) {

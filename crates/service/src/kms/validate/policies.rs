@@ -59,7 +59,7 @@ pub(crate) fn put_key_policy(input: PutKeyPolicyInput, namespace: &Namespace) ->
     constraints.finish()?;
     let key = KeyTarget::of_forms(key_id, namespace, Forms::OfKeys)?;
     if !is_default {
-        return Err(super::unsupported("A key has one policy, whose name is default."));
+        return Err(super::unsupported("A key has only one policy. PolicyName must be default."));
     }
     let bypass_lockout_check = input.bypass_policy_lockout_safety_check.unwrap_or(false);
     Ok(PutKeyPolicyRequest { key, policy: read(text), bypass_lockout_check })
@@ -111,7 +111,7 @@ pub(super) fn read(text: String) -> Result<ReadPolicy, ApiError> {
         let most = limits::KEY_POLICY_BYTES;
         return Err(ApiError::new(
             ErrorCode::LimitExceeded,
-            format!("The key policy has more than {most} bytes, which is the most."),
+            format!("The key policy exceeds the maximum size of {most} bytes."),
         ));
     }
     let policy = Policy::parse(&text, Kind::Resource).map_err(|error| malformed(&error))?;
@@ -122,8 +122,8 @@ pub(super) fn read(text: String) -> Result<ReadPolicy, ApiError> {
 /// about invalid principals.
 pub(crate) fn malformed(error: &Malformed) -> ApiError {
     let message = match error.is_principal {
-        true => format!("Policy contains a statement with one or more invalid principals. What is wrong: {error}."),
-        false => format!("The policy has invalid syntax. What is wrong: {error}."),
+        true => format!("Policy contains a statement with one or more invalid principals. Details: {error}."),
+        false => format!("The policy has invalid syntax. Details: {error}."),
     };
     ApiError::new(ErrorCode::MalformedPolicyDocument, message)
 }

@@ -41,18 +41,18 @@ impl Counts {
     /// Fails if Prometheus rejects a metric name.
     pub fn begin() -> prometheus::Result<Self> {
         let times = |name, help| HistogramOpts::new(name, help).buckets(SECONDS.to_vec());
-        let requests = Opts::new("requests_total", "Requests that have ended on this node.");
+        let requests = Opts::new("requests_total", "Requests completed on this node.");
         let durations = times("request_duration_seconds", "Time from the arrival of a request to its result.");
-        let syncs = times("disk_sync_duration_seconds", "Time of a sync of the log or the audit trail.");
+        let syncs = times("disk_sync_duration_seconds", "Duration of a disk sync of the Raft log or the audit trail.");
         let syncs = Histogram::with_opts(syncs)?;
         let observed = syncs.clone();
         storage::log::observe_syncs(move |took| observed.observe(took.as_secs_f64()));
         Ok(Self {
             requests: IntCounterVec::new(requests, &["service", "operation", "code"])?,
             durations: HistogramVec::new(durations, &["service", "operation"])?,
-            failed: IntCounter::new("requests_failed_total", "Requests that have failed by a fault of the cluster.")?,
-            denied: IntCounter::new("requests_denied_total", "Requests that policies have denied.")?,
-            unauthenticated: IntCounter::new("requests_unauthenticated_total", "Requests without a good credential.")?,
+            failed: IntCounter::new("requests_failed_total", "Requests that failed with a server error.")?,
+            denied: IntCounter::new("requests_denied_total", "Requests denied by policy.")?,
+            unauthenticated: IntCounter::new("requests_unauthenticated_total", "Requests without valid credentials.")?,
             syncs,
         })
     }

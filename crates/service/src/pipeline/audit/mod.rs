@@ -68,7 +68,7 @@ const ABANDONED_TEXT: &str = "The caller left before the answer. A change may ha
 
 /// Minimum time allowed for a record to become durable, even after the request's deadline.
 const DURABLE_TIME: Duration = Duration::from_secs(2);
-const TOO_SLOW: &str = "the disk of its audit trail does not answer in time";
+const TOO_SLOW: &str = "the audit trail's disk did not respond in time";
 
 /// Receives request events for logging and metrics.
 pub trait Recorder: Send + Sync {
@@ -396,7 +396,7 @@ impl<'a> OpenRecord<'a> {
             match recorded.unwrap_or_else(|_| Err(Unavailable(TOO_SLOW.to_owned()))) {
                 Ok(()) => {}
                 Err(reason) if may_go_without => {
-                    tracing::error!(target: LOG_TARGET, %reason, "the audit trail lacks a command")
+                    tracing::error!(target: LOG_TARGET, %reason, "failed to write a command to the audit trail")
                 }
                 Err(reason) if has_changed => return Err(changed_without_record(&reason)),
                 Err(reason) => return Err(not_recordable(&reason)),
@@ -606,13 +606,14 @@ fn is_read_only(name: &str) -> bool {
 }
 
 fn not_recordable(reason: &Unavailable) -> ApiError {
-    let text = format!("This node cannot record requests, and so it does not answer them: {reason}.");
+    let text = format!("This node cannot serve requests because it cannot record them: {reason}.");
     ApiError::new(ErrorCode::ServiceUnavailable, text)
 }
 
 fn changed_without_record(reason: &Unavailable) -> ApiError {
     let text = format!(
-        "The change was made, but this node could not record it: {reason}. A repeated request with the same ClientRequestToken changes nothing more."
+        "The change was made, but this node could not record it: {reason}. Retrying with the same \
+         ClientRequestToken makes no further change."
     );
     ApiError::new(ErrorCode::OutcomeUnknown, text)
 }

@@ -87,7 +87,7 @@ impl Recording {
         if !IS_AUDITED {
             tracing::error!(
                 target: LOG_TARGET,
-                "this is a build for a measurement, which writes no audit records of requests"
+                "this is a benchmark build: requests are not written to the audit trail"
             );
         }
         let global = regions.iter().find(|region| region.as_str() == GLOBAL_REGION).or(regions.first());

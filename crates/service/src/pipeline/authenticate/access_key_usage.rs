@@ -80,7 +80,7 @@ impl KeyUses {
             command: Command::KeysUsed(KeysUsed { uses: uses.into_values().collect() }),
         };
         if let Err(error) = (self.propose)(proposal, Instant::now() + limits::REQUEST_DEADLINE).await {
-            tracing::debug!(%error, "access keys may have older dates of their last use");
+            tracing::debug!(%error, "failed to update the last-used timestamps of access keys");
         }
     }
 

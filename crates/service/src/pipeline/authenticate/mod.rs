@@ -21,7 +21,7 @@ use super::caller::{Caller, Credential, SignatureCheck};
 use super::key_cache::Opened;
 use session::{Purpose, Session, Sessions};
 
-const NOT_STARTED: &str = "The cluster is being started. Try again in a moment.";
+const NOT_STARTED: &str = "The cluster is starting. Try again in a moment.";
 
 /// An authenticated principal.
 pub(crate) struct Proved {
@@ -55,7 +55,7 @@ impl Authenticator {
             tracing::warn!(
                 certificate,
                 peer,
-                "a client certificate is bound to nobody: `conclave iam bind-certificate`"
+                "client certificate is not bound to a user or role; run `conclave iam bind-certificate`"
             );
         }
     }
@@ -176,7 +176,7 @@ impl Authenticator {
     fn open(&self, key: &AccessKey) -> Result<Zeroizing<Vec<u8>>, ApiError> {
         let name = key.id.as_str().as_bytes();
         self.barrier.open(SealedKind::AccessKeySecret, name, &key.secret).map_err(|error| {
-            tracing::error!(%error, access_key = key.uid, "an access key's secret cannot be opened");
+            tracing::error!(%error, access_key = key.uid, "failed to decrypt a secret access key");
             ErrorCode::InternalService.into()
         })
     }
@@ -210,7 +210,7 @@ pub(crate) fn must_be_bound(credential: &Credential, state: &State) -> Result<()
     match credential.certificate() {
         Some(uri) if binding(uri, state).is_none() => {
             let ApiError { code, message } = not_bound(uri);
-            Err(ApiError::new(code, format!("{message} Or connect without it: the token is enough.")))
+            Err(ApiError::new(code, format!("{message} Or connect without the certificate: the token is sufficient.")))
         }
         _ => Ok(()),
     }

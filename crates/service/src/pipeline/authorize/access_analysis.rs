@@ -15,7 +15,7 @@ use super::{
 use crate::pipeline::RequestContext;
 use crate::secrets::KeyUse;
 
-const AS_ROOT: &str = "root of the account";
+const AS_ROOT: &str = "account root user";
 
 /// The conditions under which a principal is allowed.
 pub(crate) struct Terms {

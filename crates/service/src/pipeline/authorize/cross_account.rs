@@ -65,7 +65,7 @@ pub(super) fn denied(
 ) -> Option<Denied> {
     let caller = ctx.principal.account();
     let reason = if action.administers() && !caller.is_some_and(|account| ctx.state().is_first_account(account)) {
-        "because only the account that the cluster was started with administers it".to_owned()
+        "because only the cluster's initial account can administer the cluster".to_owned()
     } else if action.is_root_only() && !is_root(ctx) {
         ROOT_ONLY.to_owned()
     } else if !ctx.is_at_home() && super::resource_layer(ctx, object).is_none() {

@@ -92,7 +92,7 @@ fn explain_one(
         return Ok(without_policies(Outcome::ImplicitDeny, denied.decision.layer, denied.error.message.into_owned()));
     }
     if is_unlimited(ctx, action, object) {
-        let reason = "because the root of the account has every permission on what is its own";
+        let reason = "because the account root user has full access to the account's resources";
         return Ok(without_policies(Outcome::Allow, Layer::Root, reason.to_owned()));
     }
     let arn = ctx.principal.arn();

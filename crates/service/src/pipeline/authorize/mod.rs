@@ -322,7 +322,7 @@ struct Denied {
 }
 
 /// Evaluates all applicable policies. Never checks whether the resource exists.
-#[expect(clippy::result_large_err, reason = "a denial goes one function up, where it is taken apart")]
+#[expect(clippy::result_large_err, reason = "the immediate caller destructures the denial")]
 fn decide<'v>(
     ctx: &'v RequestContext<'_>,
     action: Action,

@@ -10,9 +10,10 @@ use super::object::Object;
 use super::{Action, Conditions, Target, also_allowed};
 use crate::pipeline::RequestContext;
 
-const NEEDS_MFA: &str = "A session that was begun without an MFA code may not call IAM.";
-const NO_CONSOLE: &str = "A session that was begun without an MFA code may not sign in to the console.";
-const NOT_IN_SESSION: &str = "A session of GetSessionToken may call AssumeRole and GetCallerIdentity only of STS.";
+const NEEDS_MFA: &str = "A session created without an MFA code cannot call IAM.";
+const NO_CONSOLE: &str = "A session created without an MFA code cannot sign in to the console.";
+const NOT_IN_SESSION: &str =
+    "A session from GetSessionToken cannot call any STS operation except AssumeRole and GetCallerIdentity.";
 
 /// A role that a caller wants to assume.
 #[derive(Debug)]

@@ -78,7 +78,7 @@ impl Constraints {
             return None;
         }
         let parsed = parse(text).ok();
-        debug_assert!(parsed.is_some(), "{path} has a rule beside its length");
+        debug_assert!(parsed.is_some(), "{path} has a constraint other than its length");
         parsed
     }
 
@@ -207,7 +207,7 @@ impl Constraints {
             Shown::Value(value) => format!(" '{}'", shortened(&value.to_string())),
         };
         write!(self.listed, "{separator}Value{value} at '{path}' failed to satisfy constraint: {must}")
-            .expect("a String takes every text");
+            .expect("writing to a String cannot fail");
     }
 }
 

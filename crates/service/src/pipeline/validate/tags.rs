@@ -47,7 +47,7 @@ pub(crate) fn check(tags: &[Tag]) -> Result<(), ApiError> {
         }
         if !tag.key.chars().chain(tag.value.chars()).all(is_allowed) {
             return Err(invalid(
-                "Tag keys and values can have only letters, digits, spaces and the characters + - = . _ : / @",
+                "Tag keys and values can contain only letters, digits, spaces and the characters + - = . _ : / @",
             ));
         }
         if !keys.insert(&tag.key) {

@@ -18,8 +18,8 @@ use crate::secrets::validate::secret::{NO_TOKEN, take_token};
 const TWO_SCHEDULES: &str = "You cannot specify both rotation frequency and schedule expression together.";
 const NO_SCHEDULE: &str =
     "You must provide a schedule expression or rotation frequency when using the duration option.";
-const EXTERNAL: &str = "ExternalSecretRotationMetadata and ExternalSecretRotationRoleArn are for secrets that a partner \
-                        of AWS manages, and there are none here.";
+const EXTERNAL: &str = "ExternalSecretRotationMetadata and ExternalSecretRotationRoleArn apply only to secrets managed by AWS \
+     partners, which are not supported.";
 
 const DURATION: Pattern = Pattern {
     shown: "[0-9]+h",

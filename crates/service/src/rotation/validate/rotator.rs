@@ -7,8 +7,9 @@ use types::{ApiError, ErrorCode, TlsMode, limits};
 
 use crate::rotation::messages::{BuiltInInput, RotatorInput};
 
-const NO_KIND: &str = "A rotator needs one of built_in, lambda_url and grpc_url.";
-const NO_TLS_MODE: &str = "Only a built-in rotator has a TLS mode: others have TLS by their URL.";
+const NO_KIND: &str = "A rotator requires exactly one of built_in, lambda_url and grpc_url.";
+const NO_TLS_MODE: &str =
+    "A TLS mode applies only to built-in rotators. For other rotators, the URL determines whether TLS is used.";
 
 /// Parses a rotator's configuration. It does not check that the configuration is usable.
 pub(crate) fn rotator(input: RotatorInput) -> Result<Config, ApiError> {
@@ -37,7 +38,9 @@ fn built_in(input: BuiltInInput, tls_mode: Option<TlsMode>) -> Result<Kind, ApiE
         Some("postgres") => Database::Postgres,
         Some("mysql") => Database::MySql,
         Some("mongodb") => Database::MongoDb,
-        _ => return Err(ApiError::validation("The database of a built-in rotator is postgres, mysql or mongodb.")),
+        _ => {
+            return Err(ApiError::validation("The database of a built-in rotator must be postgres, mysql or mongodb."));
+        }
     };
     let reach = Reach {
         hosts: input.allow_hosts.unwrap_or_default(),
@@ -57,7 +60,7 @@ const fn default_at_once(kind: &Kind) -> u32 {
 }
 
 fn tls_mode(name: &str) -> Result<TlsMode, ApiError> {
-    let unknown = || ApiError::validation("The TLS mode is disable, prefer, require, verify-ca or verify-full.");
+    let unknown = || ApiError::validation("The TLS mode must be disable, prefer, require, verify-ca or verify-full.");
     TlsMode::named(name).ok_or_else(unknown)
 }
 

@@ -150,7 +150,7 @@ fn read(text: String) -> Result<ReadPolicy, ApiError> {
 pub(crate) fn malformed(error: &Malformed) -> ApiError {
     let message = match error.is_principal {
         true => format!("This resource policy contains an {error}."),
-        false => format!("This resource policy contains a syntax error. What is wrong: {error}."),
+        false => format!("This resource policy contains a syntax error. Details: {error}."),
     };
     ApiError::new(ErrorCode::MalformedPolicyDocument, message)
 }

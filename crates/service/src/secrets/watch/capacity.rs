@@ -16,8 +16,8 @@ const PRINCIPAL_SHARE_PERCENT: u8 = 75;
 const NO_SLOT: &str = "The node has no capacity for another watch of this account. Try another node.";
 const NO_MEMORY: &str = "The caller's watches on this node have used up their share of memory. Watch a prefix instead \
                          of many names, or try another node.";
-const TOO_MANY_SECRETS: &str = "The watches of this account cover as many secrets as the node can track for it. Try \
-                                another node, or watch fewer secrets.";
+const TOO_MANY_SECRETS: &str = "This account's watches have reached the node's limit on tracked secrets. Try another node, or watch fewer \
+     secrets.";
 
 /// The owner of a share; `None` is the cluster itself.
 type Account = Option<AccountId>;

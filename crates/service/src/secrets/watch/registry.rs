@@ -17,7 +17,7 @@ use types::{ApiError, ErrorCode, Namespace, Principal, SecretName, limits};
 
 use super::capacity::{Capacity, MarkBytes, Reservation};
 
-const TOO_MANY_OF_ONE: &str = "The caller has as many watches on this node as one principal may have.";
+const TOO_MANY_OF_ONE: &str = "The caller has reached the per-principal limit of watches on this node.";
 /// Marks are charged in batches of this many. A watch's fixed cost covers the first batch.
 const MARKS_PER_CHARGE: usize = 64;
 /// Bytes of one mark in its set.

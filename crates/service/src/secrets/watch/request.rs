@@ -14,7 +14,7 @@ use crate::secrets::messages::WatchSecretsInput;
 use crate::secrets::name_bounds;
 use crate::secrets::validate::DescribeSecretRequest;
 
-const NOTHING: &str = "A watch needs a secret ID or a name prefix. An empty prefix stands for all secrets.";
+const NOTHING: &str = "A watch needs a secret ID or a name prefix. An empty prefix matches all secrets.";
 /// Number of secrets to look up before yielding to the runtime.
 pub(super) const SECRETS_A_TURN: usize = 1_000;
 /// Bytes that every watch holds, including its first marks.

@@ -92,15 +92,15 @@ impl Keys {
     /// A description of the problem.
     pub(crate) fn parse(text: &[u8]) -> Result<Self, &'static str> {
         if text.len() > limits::IDENTITY_DOCUMENT_BYTES {
-            return Err("The keys are too long.");
+            return Err("The JWKS is too large.");
         }
-        let Jwks { keys } = serde_json::from_slice(text).map_err(|_| "The keys are no JWKS.")?;
+        let Jwks { keys } = serde_json::from_slice(text).map_err(|_| "The keys are not a valid JWKS.")?;
         if keys.len() > limits::KEYS_PER_PROVIDER {
-            return Err("There are too many keys.");
+            return Err("The JWKS contains too many keys.");
         }
         let keys: Vec<Key> = keys.into_iter().filter_map(Key::of).collect();
         if keys.is_empty() {
-            Err("There is no key that signs by RS256, ES256, EdDSA or their like.")
+            Err("The JWKS contains no signing key for a supported algorithm, such as RS256, ES256 or EdDSA.")
         } else {
             Ok(Self(keys))
         }
@@ -111,7 +111,7 @@ impl Keys {
     /// # Errors
     /// The reason, without any part of the key.
     pub(crate) fn ensure_public(text: &[u8]) -> Result<(), &'static str> {
-        let Jwks { keys } = serde_json::from_slice(text).map_err(|_| "The keys are no JWKS.")?;
+        let Jwks { keys } = serde_json::from_slice(text).map_err(|_| "The keys are not a valid JWKS.")?;
         if keys.iter().any(|key| key.d.is_some() || key.k.is_some()) {
             return Err("The JWKS contains a private or symmetric key. Pass only the provider's public keys.");
         }

@@ -201,7 +201,7 @@ impl Provider {
                 // Keep the cached keys, so that a provider outage does not lock out its users.
                 Err(error) => {
                     let url = &*provider.facts.url;
-                    tracing::warn!(provider = url, error, "the keys of an identity provider cannot be fetched");
+                    tracing::warn!(provider = url, error, "failed to fetch identity provider keys");
                 }
             }
         }
@@ -211,7 +211,10 @@ impl Provider {
 }
 
 fn unreachable() -> ApiError {
-    ApiError::new(ErrorCode::IdentityProviderUnreachable, "The keys of the identity provider cannot be had now.")
+    ApiError::new(
+        ErrorCode::IdentityProviderUnreachable,
+        "The identity provider's signing keys could not be retrieved. Try again later.",
+    )
 }
 
 /// The OpenID Connect discovery document, which holds the URL of the issuer's keys.
@@ -268,10 +271,10 @@ async fn fetch(provider: &OidcProvider, barrier: &Barrier, calls: &Calls<'_>) ->
         (None, None) => {
             let issuer = facts.token_issuer();
             let address = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-            let discovery: Discovery =
-                serde_json::from_slice(&get(&address).await?).map_err(|_| "the issuer tells nothing of itself")?;
+            let discovery: Discovery = serde_json::from_slice(&get(&address).await?)
+                .map_err(|_| "the issuer's discovery document is invalid")?;
             if discovery.issuer != issuer {
-                return Err("the issuer calls itself by another name".to_owned());
+                return Err("the issuer in the discovery document does not match the configured issuer".to_owned());
             }
             get(&discovery.jwks_uri).await?
         }

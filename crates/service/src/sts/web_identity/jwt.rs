@@ -137,7 +137,7 @@ impl<'t> Token<'t> {
         let algorithm = Algorithm::named(&header.alg).filter(|_| header.crit.is_none());
         let algorithm = algorithm.filter(|_| keys.has(header.kid.as_deref())).ok_or_else(|| invalid(NO_KEY))?;
         if !keys.verify(header.kid.as_deref(), algorithm, signed, signature) {
-            return Err(invalid("The signature of the token is invalid."));
+            return Err(invalid("The token's signature is invalid."));
         }
 
         let missing = |claim: &str| invalid(format!("Missing a required claim: {claim}"));
@@ -156,7 +156,7 @@ impl<'t> Token<'t> {
         }
         if body.nbf.is_some_and(|from| from > now + EARLY_SECS) || body.iat.is_some_and(|made| made > now + LEEWAY_SECS)
         {
-            let text = "The token is of the future: its claim nbf or iat is later than now.";
+            let text = "The token is not valid yet: its nbf or iat claim is in the future.";
             return Err(ApiError::new(ErrorCode::IdentityProviderRejectedClaim, text));
         }
         let subject = body.sub.clone().filter(|subject| !subject.is_empty()).ok_or_else(|| missing("sub"))?;
@@ -176,7 +176,7 @@ impl<'t> Token<'t> {
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "dates of JWTs are floats")]
+#[expect(clippy::cast_precision_loss, reason = "JWT dates are floats")]
 fn seconds(at: Timestamp) -> f64 {
     (at.as_millis() / 1_000) as f64
 }

@@ -25,8 +25,9 @@ const COMPLAIN_EVERY: Duration = Duration::from_mins(1);
 const MESSAGE_BYTES: usize = 256;
 
 const REFUSED: &str =
-    "The API server of Kubernetes refuses the token. Its pod or its service account may have been deleted.";
-const NO_ANSWER: &str = "The API server of Kubernetes that reviews the identity provider's tokens gives no answer now.";
+    "The Kubernetes API server rejected the token. Its pod or its service account may have been deleted.";
+const NO_ANSWER: &str =
+    "The Kubernetes API server that reviews this identity provider's tokens is unavailable. Try again later.";
 
 /// Recent review results, keyed by a digest of the provider and the token.
 #[derive(Default)]
@@ -101,7 +102,7 @@ impl IdentityProviders {
         answer.map_err(|error| {
             if place.may_complain(COMPLAIN_EVERY) {
                 let url = &*provider.facts.url;
-                tracing::warn!(provider = url, error, "the tokens of an identity provider cannot be reviewed");
+                tracing::warn!(provider = url, error, "token review failed for identity provider");
             }
             no_answer()
         })
@@ -169,7 +170,7 @@ impl<'a> ApiServer<'a> {
     pub(super) fn open(provider: &'a OidcProvider, barrier: &Barrier) -> Result<Self, String> {
         let review = provider.review.as_ref().ok_or("the provider has no API server")?;
         let opened = barrier.open(SealedKind::ReviewCredential, provider.facts.arn.as_bytes(), &review.credential);
-        let opened = opened.map_err(|error| format!("the credential for the API server cannot be opened: {error}"))?;
+        let opened = opened.map_err(|error| format!("failed to decrypt the API server credential: {error}"))?;
         Ok(Self { review, credential: Plaintext::copy_from(&opened) })
     }
 
@@ -180,7 +181,7 @@ impl<'a> ApiServer<'a> {
 
     /// Returns whether the server still accepts a token, for the same subject and audience.
     async fn accepts(&self, token: &Plaintext, vouched: &Vouched, calls: &Calls<'_>) -> Result<bool, String> {
-        let token = str::from_utf8(token.expose_secret().trim_ascii()).map_err(|_| "the token is no text")?;
+        let token = str::from_utf8(token.expose_secret().trim_ascii()).map_err(|_| "the token is not valid UTF-8")?;
         let message = Message {
             api_version: "authentication.k8s.io/v1",
             kind: "TokenReview",
@@ -194,7 +195,8 @@ impl<'a> ApiServer<'a> {
         // The response echoes the token.
         let answer =
             Zeroizing::new(self.call(calls, "/apis/authentication.k8s.io/v1/tokenreviews", Some(&message)).await?);
-        let Reviewed { status } = serde_json::from_slice(&answer).map_err(|_| "the answer is no TokenReview")?;
+        let Reviewed { status } =
+            serde_json::from_slice(&answer).map_err(|_| "the response is not a valid TokenReview")?;
         let is_same = status.user.username == vouched.subject && status.audiences.contains(&vouched.audience);
         Ok(status.authenticated && is_same)
     }
@@ -208,7 +210,7 @@ impl<'a> ApiServer<'a> {
         let asked = Asked { bearer: Some(&self.credential), message, ..asked(&address, trust) };
         calls.make(asked).await.map_err(|error| match &error {
             FetchError::Status(status) if [401, 403].contains(&status.as_u16()) => format!(
-                "the API server refuses the credential of Conclave ({status}): give Conclave a new one by `conclave iam \
+                "the API server rejected Conclave's credential ({status}): set a new one with `conclave iam \
                  oidc-provider review-tokens`"
             ),
             _ => format!("{}: {}", self.review.server, told(&error)),

@@ -122,7 +122,10 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
                 None => {
                     let caller = client.identity().get_user(GetUserRequest { user_name: None }).await?.user;
                     let name = caller.map(|user| user.user_name).unwrap_or_default();
-                    anyhow::ensure!(!name.is_empty(), "root has no MFA device: name a user with --user-name");
+                    anyhow::ensure!(
+                        !name.is_empty(),
+                        "the root user cannot have an MFA device: specify a user with --user-name"
+                    );
                     name
                 }
             };
@@ -175,12 +178,12 @@ pub(super) async fn mfa(command: MfaCommand) -> anyhow::Result<Value> {
 
 /// Prompts for an MFA code.
 pub(crate) fn code(prompt: &str) -> anyhow::Result<String> {
-    let typed = prompt::line(prompt)?.context("stdin has no MFA code")?;
+    let typed = prompt::line(prompt)?.context("no MFA code on stdin")?;
     Ok(typed.trim().to_owned())
 }
 
 fn two_codes() -> anyhow::Result<(String, String)> {
-    Ok((code("MFA code (not shown): ")?, code("The next MFA code: ")?))
+    Ok((code("MFA code (hidden): ")?, code("Next MFA code: ")?))
 }
 
 /// Prints a TOTP seed, with a QR code if stdout is a terminal.
@@ -189,10 +192,10 @@ fn show(device: &str, seed: &str) -> anyhow::Result<()> {
     if stdio::stdout_is_terminal() {
         let device = device.replace('+', "%2B").replace('=', "%3D").replace(',', "%2C").replace('@', "%40");
         let address = format!("otpauth://totp/Conclave:{device}?secret={seed}&issuer=Conclave");
-        let code = QrCode::encode_text(&address, QrCodeEcc::Low).context("the QR code cannot be made")?;
+        let code = QrCode::encode_text(&address, QrCodeEcc::Low).context("cannot generate the QR code")?;
         out.write_all(picture(&code).as_bytes())?;
     }
-    writeln!(out, "Seed, for an app that takes no picture: {seed}")?;
+    writeln!(out, "Seed for manual entry: {seed}")?;
     Ok(out.flush()?)
 }
 

@@ -244,7 +244,7 @@ impl Connection {
             Ok::<_, io::Error>(())
         });
         let closed = closed.await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
-        closed.context("the server did not confirm the records by closing the connection in order")
+        closed.context("the server did not confirm the records by closing the connection cleanly")
     }
 }
 

@@ -108,7 +108,8 @@ impl Service {
     ) -> Result<(Recovery, String, Timestamp), ApiError> {
         let search = self.admit(caller, &mut input, record).await?;
         let found = tokio::time::timeout(SEARCH_TIME, Box::pin(self.search(&search, record.principal.as_ref()))).await;
-        let (backup, seen) = found.map_err(|_| refused("The place of the backups is too slow.".to_owned()))??;
+        let (backup, seen) =
+            found.map_err(|_| refused("Reading from the backup destination timed out.".to_owned()))??;
 
         // The search may have outlasted the request's deadline, and permissions may have been revoked in the meantime.
         let caller = caller.arriving_now();
@@ -134,14 +135,14 @@ impl Service {
         let request = parse(input, &ctx.namespace)?;
         may_read_backups(&request, &ctx, &mut record.decision)?;
         let at = input.at_ms.and_then(|at| u64::try_from(at).ok()).map(Timestamp::from_millis);
-        let at = at.ok_or_else(|| ApiError::validation("at_ms: it is the time whose value is wanted"))?;
+        let at = at.ok_or_else(|| ApiError::validation("at_ms: specify the time to recover the value from"))?;
         let schedule = ctx.state().backup_schedule().ok_or_else(|| refused(NO_SCHEDULE.to_owned()))?;
         Ok(Search { request, namespace: ctx.namespace.clone(), at, terms: schedule.terms.clone() })
     }
 
     /// Finds the secret in the last backup at or before the requested time.
     async fn search(&self, search: &Search, principal: Option<&types::Principal>) -> Result<(String, Seen), ApiError> {
-        let failed = |error: PlaceError| refused(format!("The backup cannot be read: {}.", error.with_causes()));
+        let failed = |error: PlaceError| refused(format!("Cannot read the backups: {}.", error.with_causes()));
         let turn = self
             .pipeline
             .extension::<BackupState>()
@@ -167,16 +168,16 @@ impl Service {
         match found.map_err(|_| ErrorCode::InternalService)? {
             Ok(seen) => Ok((backup, seen)),
             Err(BackupError::Proof(_)) => {
-                let why = format!("The cluster has retired the barrier term of {backup}.");
-                Err(refused(format!("{why} `conclave restore FILE --as-new-cluster` opens it.")))
+                let why = format!("The cluster has retired the barrier key term of {backup}.");
+                Err(refused(format!("{why} Use `conclave restore FILE --as-new-cluster` to read it.")))
             }
             Err(error) => Err(failed(error.into())),
         }
     }
 }
 
-const NO_SCHEDULE: &str = "There is no schedule of backups, so the cluster knows no place to look at.";
-const BUSY: &str = "This node searches another backup.";
+const NO_SCHEDULE: &str = "No backup schedule is configured, so there is no destination to search.";
+const BUSY: &str = "This node is already searching a backup. Try again later.";
 
 /// Returns the last backup that started at or before `at`. Falling back to an older one would silently return a
 /// different value, so unreadable and truncated files are errors.
