@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_holds_what_has_room_and_at_least_one_entry() {
+    fn page_respects_limit_but_is_never_empty() {
         let tags: Vec<Tag> = (0..5).map(|_| Tag { key: "k".repeat(60).into(), value: "v".repeat(8).into() }).collect();
         assert_eq!(size(&tags[0]), 60 + 8 + 2 * FRAME_BYTES);
         assert_eq!(fitting(&tags, 300), 3);

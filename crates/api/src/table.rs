@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_operation_is_found_by_its_path_and_by_its_name() {
+    fn operations_are_found_by_path_and_name() {
         for (place, operation) in OPERATIONS.iter().enumerate() {
             assert_eq!(operation.place, place);
             assert_eq!(Operation::of_path(operation.path).map(|found| found.place), Some(place));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_spelled_as_aws_spells_them() {
+    fn field_names_match_aws_spelling() {
         let fields = |service, name| {
             let fields = Operation::of_aws(service, name).unwrap().request.fields;
             fields.iter().map(|field| field.name).collect::<Vec<_>>()
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn records_show_members_by_the_names_of_cloudtrail_and_no_secrets() {
+    fn audit_fields_use_cloudtrail_names_and_exclude_secrets() {
         assert_eq!(recorded("RotationLambdaARN"), Some("rotationLambdaARN"));
         assert_eq!(recorded("AWSAccountId"), Some("aWSAccountId"));
         for hidden in ["SecretString", "SecretBinary", "SecretAccessKey", "SessionToken", "TokenCode", "GrantTokens"] {

@@ -202,7 +202,7 @@ mod tests {
     use crate::OPERATIONS;
 
     #[test]
-    fn each_is_declared_once_and_finds_its_members() {
+    fn stubs_are_unique_and_their_fields_exist() {
         for (at, operation) in ABSENT.iter().enumerate() {
             assert_eq!(ABSENT.iter().position(|other| other.name == operation.name), Some(at), "{}", operation.name);
             assert!(!OPERATIONS.iter().any(|other| other.name == operation.name), "{} is served", operation.name);

@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn audit_lookup_accepts_every_error_name_that_a_client_sees() {
+    fn audit_lookup_accepts_every_wire_error_name() {
         let services = [
             (AwsService::SecretsManager, "secretsmanager:X"),
             (AwsService::Kms, "kms:X"),

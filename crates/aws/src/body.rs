@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_is_the_same_whole_or_in_pieces() {
+    async fn chunked_body_equals_whole_body() {
         let bytes: Vec<u8> = (0..200_000_u32).map(|n| n.to_le_bytes()[0] ^ n.to_le_bytes()[1]).collect();
         assert_eq!(*read(Body::from(bytes.clone())).await.unwrap(), bytes);
         let chunks = bytes.chunks(777).map(Bytes::copy_from_slice);
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_bound_holds_with_and_without_an_announced_length() {
+    async fn limit_applies_with_and_without_content_length() {
         let most = Bytes::from(vec![b' '; limits::REQUEST_BODY_BYTES]);
         let one = Bytes::from_static(b" ");
         assert_eq!(read(Body::from(most.clone())).await.unwrap().len(), most.len());
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_that_is_a_little_too_large_is_read_to_its_end() {
+    async fn slightly_oversized_body_is_drained() {
         let (sender, receiver) = mpsc::channel(1);
         let client = tokio::spawn(async move {
             let piece = Bytes::from(vec![b' '; 64 << 10]);
@@ -125,20 +125,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_endless_body_is_cut_off() {
+    async fn endless_body_is_cut_off() {
         let piece = Bytes::from(vec![b' '; 64 << 10]);
         let endless = stream::repeat_with(move || Ok::<_, io::Error>(piece.clone()));
         assert_eq!(refusal(Body::from_stream(endless)).await, ErrorCode::RequestTooLarge);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_body_that_does_not_come_is_answered() {
+    async fn stalled_body_times_out() {
         let begun = stream::iter([Ok::<_, io::Error>(Bytes::from_static(b"{"))]);
         assert_eq!(refusal(Body::from_stream(begun.chain(stream::pending()))).await, ErrorCode::RequestTimeout);
     }
 
     #[tokio::test]
-    async fn a_body_that_breaks_off_is_refused() {
+    async fn interrupted_body_is_rejected() {
         let begun = stream::iter([Ok(Bytes::from_static(b"{}")), Err(io::Error::from(io::ErrorKind::ConnectionReset))]);
         assert_eq!(refusal(Body::from_stream(begun)).await, ErrorCode::Serialization);
     }

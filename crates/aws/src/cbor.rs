@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_and_moments_are_read_in_each_of_their_forms() {
+    fn every_number_and_timestamp_encoding_is_accepted() {
         let at = Item::Tag(EPOCH, Box::new(1_798_000_000.5.into()));
         let datum = cbor!({ "Timestamp" => at, "Values" => [1, 2.5], "Unit" => null, "Unknown" => [[]] }).unwrap();
         let input = decode(&encoded(&cbor!({ "Namespace" => "app", "MetricData" => [datum] }).unwrap())).unwrap();
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_that_are_wrong_deep_or_long_are_refused() {
+    fn invalid_deep_or_long_bodies_are_rejected() {
         let twice = Item::Map(vec![("Namespace".into(), "a".into()), ("Namespace".into(), "b".into())]);
         let deep = [vec![0x81; 100], vec![0]].concat();
         for body in [encoded(&twice), encoded(&cbor!({ "Namespace" => 1 }).unwrap()), deep, vec![0xa0, 0], vec![0xa1]] {
@@ -248,7 +248,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_body_makes_the_reader_panic(body in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn random_body_never_panics(body in proptest::collection::vec(any::<u8>(), 0..64)) {
             prop_assert!(matches!(decode(&body), Ok(_) | Err(ErrorCode::Serialization)));
         }
     }

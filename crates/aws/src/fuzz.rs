@@ -120,12 +120,12 @@ mod tests {
     }
 
     #[test]
-    fn every_request_of_the_corpus_is_taken_or_refused() {
+    fn signature_corpus_is_accepted_or_rejected() {
         for_each_of("signature", super::signature);
     }
 
     #[test]
-    fn every_form_of_the_corpus_is_an_input_or_a_refusal() {
+    fn form_corpus_is_decoded_or_rejected() {
         for_each_of("form", super::form);
     }
 

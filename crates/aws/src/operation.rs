@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_form_stands_in_a_body_or_in_a_query_and_names_what_is_ours() {
+    fn form_is_found_in_body_or_query() {
         let place = |method: &str, uri: &str, headers: &[(&str, &str)]| {
             let request = Request::builder().method(method).uri(uri);
             let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_an_unknown_operation() {
+    fn other_requests_are_unknown_operations() {
         let json = ("content-type", MEDIA_TYPE);
         let target = ("x-amz-target", "secretsmanager.GetSecretValue");
         let named = |target| vec![json, ("x-amz-target", target)];

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_operation_has_a_reason_and_no_endpoint_advice() {
+    fn unsupported_operation_explains_without_endpoint_advice() {
         for (service, name, reason) in [
             (AwsService::Kms, "GetPublicKey", "symmetric"),
             (AwsService::Kms, "DescribeCustomKeyStores", "custom key stores"),
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn other_service_keeps_the_default_endpoint_on_conclave() {
+    fn other_service_advice_keeps_default_endpoint() {
         for error in [of_target(None), of_form("DescribeInstances", "2016-11-15")] {
             assert!(error.message.contains("keep AWS_ENDPOINT_URL and"), "{error}");
         }

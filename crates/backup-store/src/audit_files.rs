@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn missing_destination_is_an_error_and_is_not_created() {
+    async fn missing_destination_fails_and_is_not_created() {
         let root = tempfile::tempdir().unwrap();
         assert!(Place::Directory(root.path().to_owned()).audit_files().await.unwrap().is_empty());
         let unmounted = Place::Directory(root.path().join("share"));

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_as_they_are_written_and_no_others() {
+    fn only_canonical_names_parse() {
         let name = BackupName { cluster: "7f0c1c9e".to_owned(), epoch: 1, index: 48_211_907, since: None };
         assert_eq!(name.to_string(), "conclave-7f0c1c9e-e1-i48211907.backup");
         assert_eq!(BackupName::parse(&name.to_string()).as_ref(), Some(&name));

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_keyfile_is_known_by_the_first_digits_of_its_fingerprint() {
+    fn keyfile_is_described_by_fingerprint_prefix() {
         let directory = tempfile::tempdir().unwrap();
         let [right, wrong] = ["right", "wrong"].map(|name| Keyfile::create(directory.path().join(name)).unwrap());
         let day = Timestamp::from_millis(1_798_070_400_000);

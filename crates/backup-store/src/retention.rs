@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_day_is_kept_whole_and_one_backup_of_each_day_before() {
+    fn keeps_last_day_then_one_per_day() {
         let kept = kept(&hourly(40 * 24), MONTH, &[]);
         assert_eq!(kept[..25], (0..=24).collect::<Vec<_>>());
         // One per day, up to `keep`.
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_whole_ones_and_those_that_were_verified_stay_however_old_they_are() {
+    fn newest_and_verified_backups_never_expire() {
         let old: Vec<Found> = hourly(2_000).split_off(1_900);
         assert_eq!(kept(&old, MONTH, &[]), [1_900, 1_901, 1_902]);
         assert_eq!(kept(&old, MONTH, &[10_000 - 1_950]), [1_900, 1_901, 1_902, 1_950]);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn an_increment_goes_after_a_day_and_keeps_its_full_backup_until_then() {
+    fn incremental_backup_pins_full_until_expiry() {
         // A full backup every ten hours, with incremental backups in between.
         let mut found = hourly(61);
         for (age, found) in (0..).zip(&mut found) {

@@ -52,7 +52,7 @@ fn names(directory: &Path) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_backup_gets_its_name_once_it_was_read_back() {
+async fn backup_is_named_after_read_back() {
     let directory = tempfile::tempdir().unwrap();
     let place = Place::Directory(directory.path().to_owned());
     let (whole, barrier) = backup(7);
@@ -164,7 +164,7 @@ async fn unreadable_files_are_reported() {
 }
 
 #[tokio::test]
-async fn retention_keeps_renamed_files_and_the_full_backups_that_they_need() {
+async fn retention_keeps_renamed_files_and_dependencies() {
     let directory = tempfile::tempdir().unwrap();
     let place = Place::Directory(directory.path().to_owned());
     for index in [1, 2, 4, 7, 8, 9] {
@@ -181,7 +181,7 @@ async fn retention_keeps_renamed_files_and_the_full_backups_that_they_need() {
 }
 
 #[tokio::test]
-async fn copies_are_kept_by_the_age_of_the_backup_and_not_of_the_file() {
+async fn retention_uses_backup_time_not_mtime() {
     const DAY: Duration = Duration::from_hours(24);
     let directory = tempfile::tempdir().unwrap();
     let place = Place::Directory(directory.path().to_owned());
@@ -205,7 +205,7 @@ async fn copies_are_kept_by_the_age_of_the_backup_and_not_of_the_file() {
 }
 
 #[tokio::test]
-async fn a_full_backup_stays_as_long_as_an_increment_that_is_not_deleted() {
+async fn undeleted_incremental_backup_pins_full() {
     let directory = tempfile::tempdir().unwrap();
     let place = Place::Directory(directory.path().to_owned());
     for index in [1, 3, 5, 6, 7] {
@@ -219,7 +219,7 @@ async fn a_full_backup_stays_as_long_as_an_increment_that_is_not_deleted() {
 }
 
 #[tokio::test]
-async fn nothing_is_left_of_a_backup_that_ends_early_or_is_not_whole() {
+async fn failed_backup_leaves_no_files() {
     let directory = tempfile::tempdir().unwrap();
     let place = Place::Directory(directory.path().to_owned());
     let (whole, barrier) = backup(7);
@@ -239,7 +239,7 @@ async fn nothing_is_left_of_a_backup_that_ends_early_or_is_not_whole() {
 }
 
 #[tokio::test]
-async fn the_next_backup_removes_what_a_killed_process_has_left() {
+async fn next_backup_removes_abandoned_partial_files() {
     let directory = tempfile::tempdir().unwrap();
     let place = Place::Directory(directory.path().to_owned());
     let name = BackupName { cluster: "7f7f7f7f".to_owned(), epoch: 1, index: 6, since: None };
@@ -252,7 +252,7 @@ async fn the_next_backup_removes_what_a_killed_process_has_left() {
 }
 
 #[tokio::test]
-async fn a_directory_that_is_not_there_is_not_made() {
+async fn missing_directory_is_not_created() {
     let directory = tempfile::tempdir().unwrap();
     let place = Place::Directory(directory.path().join("not-mounted"));
     assert!(matches!(place.put(pieces(&backup(7).0), None).await, Err(PlaceError::File { .. })));

@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_tls_says_of_another_cluster_is_explained() {
+    fn tls_errors_get_hints() {
         let hint = |text| hint(text, Credential::Certificate);
         assert!(hint("n:1: invalid peer certificate: BadSignature").unwrap().contains("CONCLAVE_CA"));
         assert!(hint("n:1: received fatal alert: DecryptError").unwrap().contains("CONCLAVE_CERT"));
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_a_command_helps_with_name_it() {
+    fn server_errors_suggest_commands() {
         let sealed = ApiError::new(ErrorCode::ServiceUnavailable, NODE_IS_SEALED);
         assert!(hint(&sealed.to_string(), Credential::Certificate).unwrap().contains("conclave operator unseal"));
         let revoked = ApiError::from(ErrorCode::UnrecognizedClient);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn scripts_can_tell_what_failed() {
+    fn exit_code_identifies_failure() {
         let status = |error: anyhow::Error| Told::of(&error).status();
         assert_eq!(status(Usage("no".to_owned()).into()), USAGE);
         assert_eq!(status(anyhow::anyhow!("no")), REFUSED);
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_is_json_with_its_parts() {
+    fn json_error_includes_all_fields() {
         let error = with_hint(refused(ErrorCode::ResourceNotFound), "look elsewhere".to_owned());
         let told = Told::of(&error);
         assert_eq!(told.text, "ResourceNotFoundException: No. (request r-1)");

@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_is_made_of_the_environment() {
+    async fn builds_from_environment() {
         assert!(Environment::good().client().is_ok());
         assert!(Environment::without(REGION).client().is_ok());
         let builder = Builder::from_variables(|name| Environment::good().variables.get(name).cloned());
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_missing_is_named() {
+    async fn error_names_missing_setting() {
         for name in [ENDPOINTS, CA, CERTIFICATE, KEY] {
             assert_eq!(Environment::without(name).error(), format!("the environment variable {name} is not set"));
             let mut empty = Environment::good();
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_cannot_be_read_is_named() {
+    async fn error_names_unreadable_file() {
         let mut environment = Environment::good();
         environment.set(CERTIFICATE, "/nowhere/client.pem");
         let error = environment.error();
@@ -465,7 +465,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_not_an_endpoint_or_a_region_is_named() {
+    async fn error_names_invalid_endpoint_or_region() {
         let mut environment = Environment::good();
         environment.set(ENDPOINTS, "127.0.0.1:7400,https://node-2:7400");
         assert_eq!(environment.error(), r#"the endpoint "https://node-2:7400" is not host:port"#);

@@ -184,7 +184,7 @@ mod tests {
     use crate::testing::TestCluster;
 
     #[tokio::test(start_paused = true)]
-    async fn a_session_is_begun_again_before_it_ends_and_after_it_was_revoked() {
+    async fn session_renews_before_expiry_and_after_revocation() {
         let cluster = TestCluster::default();
         cluster.put("prod/db", "hunter2");
         let request = AssumeRoleRequest { duration_seconds: Some(1_000), ..Default::default() };
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_session_with_a_code_cannot_be_begun_again() {
+    async fn mfa_session_cannot_auto_renew() {
         let request = AssumeRoleRequest { token_code: Some("123456".to_owned()), ..Default::default() };
         let refused = TestCluster::default().client().in_role(request).unwrap_err();
         assert!(refused.to_string().contains("MFA"), "{refused}");

@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_is_told_with_its_file_and_date() {
+    fn rejection_reason_includes_file_and_date() {
         let file = "the client certificate in /etc/billing.pem";
         let good = &["spiffe://corp/billing"];
         assert_eq!(fault(good, "2026-01-15T00:00:00Z"), None);

@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_endpoint_is_host_and_port() {
+    fn endpoint_must_be_host_and_port() {
         for good in ["127.0.0.1:7400", "[::1]:7400", "node-1.internal:7400", "localhost:1"] {
             let target = Target::parse(good).unwrap();
             assert_eq!(target.origin.to_string(), format!("https://{good}/"));

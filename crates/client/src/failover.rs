@@ -339,7 +339,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_begin_with_the_second_round_and_are_bounded() {
+    fn backoff_starts_in_second_round_and_is_capped() {
         let pauses: Vec<u128> = (1..=ATTEMPTS).map(|attempt| most_pause(attempt, 3, MOST_PAUSE).as_millis()).collect();
         assert_eq!(pauses, [0, 0, 50, 100, 200, 400, 800, 1_000, 1_000, 1_000]);
         assert_eq!(most_pause(usize::MAX, 1, MOST_PAUSE), MOST_PAUSE);
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn administration_ends_when_every_endpoint_has_said_what_came_of_it() {
+    async fn admin_call_stops_after_all_endpoints_respond() {
         for endpoints in [1, 3] {
             let (asked, took, error) = asked_without_a_quorum(endpoints).await;
             assert_eq!(asked, endpoints);
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn draws_stay_below_their_end() {
+    fn random_below_respects_bound() {
         assert_eq!((draw(0), draw(1)), (0, 0));
         assert!((0..100).all(|_| draw(3) < 3));
     }

@@ -142,7 +142,7 @@ mod tests {
     const PASSING_DOUBT: Fate = Fate::Doubt { passing: true };
 
     #[test]
-    fn only_five_codes_of_the_cluster_are_ever_repeated_by_writes() {
+    fn only_five_error_codes_are_retryable() {
         for &code in ErrorCode::ALL {
             let fate = Fate::of(&to_wire_error(&ApiError::from(code), "r-1"));
             let expected = match code {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_without_a_token_is_repeated_only_when_it_was_not_done() {
+    fn non_idempotent_write_retries_only_if_unapplied() {
         assert!(NOT_DONE.allows(Repeat::Never));
         assert!(!PASSING_DOUBT.allows(Repeat::Never));
         assert!(PASSING_DOUBT.allows(Repeat::Harmless));
@@ -166,14 +166,14 @@ mod tests {
     }
 
     #[test]
-    fn a_throttled_client_learns_why_it_ended() {
+    fn throttled_call_reports_throttling() {
         let error =
             AttemptError { endpoint: "e".to_owned(), why: Why::of(&to_wire_error(&ErrorCode::Throttling.into(), "r")) };
         assert_eq!(ended(error, false, Fate::Throttled).code(), Some(ErrorCode::Throttling));
     }
 
     #[test]
-    fn a_status_that_is_not_the_clusters_leaves_a_doubt_where_it_may_hide_an_answer() {
+    fn proxy_status_may_leave_outcome_unknown() {
         for (status, fate) in [
             (Status::unavailable("proxy"), PASSING_DOUBT),
             (Status::unknown("proxy"), PASSING_DOUBT),

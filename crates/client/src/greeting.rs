@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn http2_finds_the_connection_as_if_it_had_begun_it() {
+    async fn preface_exchange_is_transparent_to_http2() {
         let (near, mut far) = duplex(1 << 10);
         let node = tokio::spawn(async move {
             let mut preface = [0; 24];
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_connection_that_is_not_taken_is_an_error() {
+    async fn closed_connection_is_an_error() {
         let (near, far) = duplex(1 << 10);
         drop(far);
         assert!(greet(near).await.is_err());

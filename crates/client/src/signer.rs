@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn signatures_are_those_of_awss_own_signer() {
+    fn signature_matches_aws_signer() {
         let now: Timestamp = "2026-12-24T13:30:05.7Z".parse().unwrap();
         for token in [None, Some("FwoGZXIvYXdzEXAMPLE==")] {
             let mut request = Request::new(Bytes::from_static(b"\x0a\x01s"));
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_credentials_are_refused() {
+    fn malformed_credentials_are_rejected() {
         let signer = |id, secret: &str, token| Signer::new(id, Zeroizing::new(secret.to_owned()), token);
         assert!(signer(ID, SECRET, None).is_some());
         assert!(signer("", SECRET, None).is_none());

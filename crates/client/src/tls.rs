@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn renewed_files_are_used_once_they_fit() {
+    async fn renewed_files_apply_once_key_matches() {
         let folder = tempfile::tempdir().unwrap();
         let (certificate, key) = (folder.path().join("client.pem"), folder.path().join("client.key"));
         fs::write(&key, write(folder.path(), "old").serialize_pem()).unwrap();

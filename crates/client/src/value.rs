@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn debug_prints_no_part_of_a_value() {
+    fn debug_redacts_value() {
         assert_eq!(format!("{:?}", SecretValue::string("hunter2")), "SecretString(7 bytes)");
         assert_eq!(format!("{:?}", SecretValue::binary(*b"hunter2")), "SecretBinary(7 bytes)");
         let error = SecretValue::string_from_utf8(b"hunter2\xff").unwrap_err();
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_text_and_bytes_are_bytes() {
+    fn string_and_binary_stay_distinct() {
         assert_eq!(SecretValue::string("a").expose_str(), Some("a"));
         assert_eq!(SecretValue::binary(*b"a").expose_str(), None);
         assert_eq!(SecretValue::binary(*b"a").expose_bytes(), b"a");

@@ -224,7 +224,7 @@ mod tests {
     ];
 
     #[test]
-    fn all_40_cells_of_the_tables_on_missing_data_are_right() {
+    fn missing_data_handling_matches_aws_tables() {
         for (points, needed, expected) in TABLES {
             let breaches: Vec<_> = points.chars().map(|point| (point != '-').then_some(point == 'X')).collect();
             let letter = |(_, missing)| state_of(&breaches, 3, needed, missing).map_or("=", |state| &state.name()[..1]);

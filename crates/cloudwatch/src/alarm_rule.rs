@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn and_binds_closer_than_or_and_children_have_names_or_arns() {
+    fn precedence_and_arn_children_are_parsed() {
         let state_of = |name: &str| Some(if name == "a \"b\"" { AlarmState::Alarm } else { AlarmState::Ok });
         let holds = |text| {
             let rule = parse(text).unwrap();
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_is_broken_deep_or_wide_is_refused() {
+    fn invalid_or_oversized_rules_are_rejected() {
         assert!(parse("ALARM(a) AND").unwrap_err().contains("at character 13"));
         assert!(parse(&format!("{}TRUE{}", "(".repeat(5_000), ")".repeat(5_000))).is_err());
         let wide: Vec<String> = (0..101).map(|number| format!("OK(a{number})")).collect();
@@ -243,7 +243,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_text_is_a_rule_or_has_a_reason(text in r#"(ALARM|OK|NOT|AND|OR|TRUE|[()" é\\])*"#) {
+        fn any_input_parses_or_reports_error(text in r#"(ALARM|OK|NOT|AND|OR|TRUE|[()" é\\])*"#) {
             prop_assert!(parse(&text).map_or_else(|why| why.contains("AlarmRule"), |rule| rule.children().len() <= CHILDREN));
         }
     }

@@ -318,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_wanted_if_each_member_has_one_of_its_values() {
+    fn every_field_must_match_an_alternative() {
         let size = MessageAttribute { name: "size".into(), data_type: "Number".into(), value: "5".into() };
         let message = r#"{"State":"ALARM","Trigger":{"Names":["prod-db","x"]}}"#.into();
         let text = NoticeText { id: "".into(), subject: None, message, attributes: vec![size] };
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn exact_values_cost_one_lookup_and_other_operators_are_charged() {
+    fn only_inexact_operators_cost_per_operand() {
         let message = field((10_000..15_000).map(|number| number.to_string()));
         let exact = field((0..1_000).map(|number| number.to_string()));
         let ranges = field((0..300).map(|number| format!(r#"{{"numeric":["=",{number}]}}"#)));

@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn statistics_are_those_of_the_values() {
+    fn statistics_match_sample_values() {
         let mut point = Point::of(Timestamp::ZERO, 1.into(), 1);
         (2..=100).for_each(|value| point.add(&Point::of(Timestamp::ZERO, value.into(), 1)));
         let of = |name| Statistic::parse(name).unwrap().compute(&point).unwrap();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_point_with_too_many_values_has_no_percentiles() {
+    fn too_many_values_disable_percentiles() {
         let mut point = Point::of(Timestamp::ZERO, 0.into(), 1);
         (1..=150).for_each(|value| point.add(&Point::of(Timestamp::ZERO, value.into(), 1)));
         assert_eq!(

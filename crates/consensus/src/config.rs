@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_intervals_elect_a_leader_within_two_seconds_and_with_pre_votes() {
+    fn defaults_elect_within_two_seconds_with_pre_vote() {
         let timing = Timing::default();
         // The election itself takes a few round trips and one sync, and a heartbeat may have just been due.
         assert_eq!((timing.election_min.as_millis(), timing.election_max.as_millis()), (400, 800));
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn intervals_that_cannot_work_are_refused() {
+    fn invalid_timing_is_rejected() {
         let timing = Timing { election_min: Duration::from_millis(100), ..Timing::default() };
         assert!(raft_config(ClusterId([1; 16]), timing).is_err());
     }

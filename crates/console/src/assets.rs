@@ -32,12 +32,12 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn the_script_is_small() {
+    fn script_stays_small() {
         assert!(super::SCRIPT.len() <= 16 << 10);
     }
 
     #[test]
-    fn no_template_lets_a_text_become_markup() {
+    fn templates_have_no_unescaped_or_inline_code() {
         let templates = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/templates")).unwrap();
         for path in templates.map(|entry| entry.unwrap().path()) {
             assert_eq!(path.extension().unwrap(), "html", "only these are escaped");

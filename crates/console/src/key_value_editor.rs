@@ -41,7 +41,7 @@ pub(crate) fn of(value: &str) -> Option<Vec<(String, Part)>> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_value_that_rows_would_change_has_none() {
+    fn values_that_cannot_round_trip_have_no_rows() {
         assert_eq!(super::of(r#"{"a":"two\nlines","b":[1]}"#).unwrap().len(), 2);
         for value in
             ["text", "{}", r#"{"a":1,"a":2}"#, r#"{" a":1}"#, r#"{"":1}"#, r#"{"a":"x\r\n"}"#, r#"{"a\n b":1}"#]

@@ -68,7 +68,7 @@ pub(crate) fn protect(settings: &Settings, headers: &mut HeaderMap) {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn only_listed_hosts_are_the_consoles_own() {
+    fn only_configured_hosts_are_allowed() {
         let hosts = ["secrets.example.com", "*.corp.example", "::1"].map(str::to_owned);
         for own in ["Secrets.Example.com", "a.corp.example", "[::1]"] {
             assert!(super::is_own(&hosts, own), "{own}");

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_differ_by_members_and_other_values_by_lines() {
+    fn diffs_objects_by_field_text_by_line() {
         assert_eq!(told(r#"{"z":"1","b":2,"gone":3}"#, r#"{"z":"2","b":2,"a":[]}"#), ["~ z", "+ a", "- gone"]);
         assert_eq!(told("one\ntwo\n", "one\n2\n"), ["- line 2", "+ line 2"]);
         assert_eq!(told(r#"{"a":1}"#, r#"{"a": 1}"#), ["- line 1", "+ line 1"]);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn many_changed_lines_are_one_change() {
+    fn large_diff_collapses_to_one_change() {
         let after = format!("first\n{}last", "\n".repeat(60_000));
         assert_eq!(told("first\nold\nlast", &after), ["~ lines 2-60001"]);
         assert_eq!(told("first\nlast", &after), ["+ lines 2-60001"]);
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn small_edit_of_a_long_value_is_exact() {
+    fn small_edit_in_long_value_is_exact() {
         let half = "\n".repeat(MAX_LINES);
         assert_eq!(told(&format!("{half}a\n{half}"), &format!("{half}b\n{half}")), ["- line 4097", "+ line 4097"]);
         assert_eq!(told("a\nb\nc\nd", "b\nc\nx\nd\n"), ["- line 1", "- line 4", "+ line 3", "+ line 4"]);
@@ -202,14 +202,14 @@ mod tests {
     }
 
     #[test]
-    fn object_with_too_many_members_is_text() {
+    fn oversized_object_is_diffed_as_text() {
         let object = |count| format!("{{{}}}", vec![r#""a":0"#; count].join(","));
         assert!(members(&object(MAX_MEMBERS)).is_some());
         assert_eq!(told("{}", &object(MAX_MEMBERS + 1)), ["- line 1", "+ line 1"]);
     }
 
     #[test]
-    fn an_object_from_edited_members_keeps_their_types() {
+    fn edited_fields_keep_their_types() {
         let before = r#"{ "port": 5432, "pin": "1", "tls": true }"#;
         let edited = |members: &[(&'static str, &str)]| {
             let members: Vec<_> = members.iter().map(|(key, text)| (*key, Part::new((*text).to_owned()))).collect();
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn members_keep_their_order_and_spelling() {
+    fn fields_keep_order_and_formatting() {
         let found = members(r#"{"z":1.10,"a":"x\n","n":{"k": 12345678901234567890123}}"#).unwrap();
         let found: Vec<_> = found.iter().map(|(key, part)| (key.as_str(), part.as_str())).collect();
         assert_eq!(found, [("z", "1.10"), ("a", "x\n"), ("n", r#"{"k": 12345678901234567890123}"#)]);

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_that_others_could_use_is_refused_with_the_command_that_helps() {
+    fn permissive_key_file_suggests_chmod() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.key");
         fs::write(&path, "key").unwrap();

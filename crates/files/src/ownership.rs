@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_another_user_are_named_in_one_command() {
+    fn advice_lists_all_files_in_one_command() {
         let paths = [Path::new("/etc/conclave/tls/node.key"), Path::new("/etc/con clave/root.keyfile")];
         let said = told(&paths, 0, 65_534);
         assert!(said.contains("belong to user root"), "{said}");
@@ -97,13 +97,13 @@ mod tests {
     }
 
     #[test]
-    fn root_is_not_advised_to_take_a_nodes_files() {
+    fn root_is_not_advised_to_chown() {
         let said = told(&[Path::new("/etc/conclave/root.keyfile")], 65_534, 0);
         assert!(said.contains(&format!("runuser -u {} --", user(65_534))) && !said.contains("chown"), "{said}");
     }
 
     #[test]
-    fn what_may_be_used_needs_no_advice() {
+    fn accessible_files_need_no_advice() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("file");
         fs::write(&file, "").unwrap();

@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_the_same_however_it_was_saved() {
+    fn all_encodings_decode_identically() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("text");
         for text in ["", "a\r\nb\n", "Schlüssel 鍵 🔑\n"] {
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_read_is_named() {
+    fn read_error_includes_path() {
         let missing = read_text(Path::new("/no/such/file")).unwrap_err();
         assert!(missing.to_string().contains("/no/such/file"), "{missing:#}");
         assert!(missing.chain().any(|cause| cause.is::<io::Error>()));

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_member_of_a_request_is_found_by_its_name_in_proto() {
+    fn snake_case_matches_every_proto_field() {
         let mut names = BTreeMap::new();
         for file in FileDescriptorSet::decode(DECLARATIONS).unwrap().file {
             for message in &file.message_type {
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_members_as_proto_does_and_leave_the_rest_alone() {
+    fn only_field_names_are_rewritten() {
         let create = OPERATIONS.iter().find(|operation| operation.name == "CreateSecret").unwrap().request;
         let told = |text: &'static str| in_proto(ApiError::new(ErrorCode::Validation, text), create).message;
         for (aws, ours) in [

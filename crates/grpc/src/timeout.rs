@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_grpc_writes_them() {
+    fn parses_grpc_timeout_format() {
         for (text, time) in [
             ("2H", Duration::from_hours(2)),
             ("3M", Duration::from_mins(3)),
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_due_a_little_before_its_client_gives_up() {
+    fn deadline_precedes_client_timeout() {
         let left = |text: &str| {
             let headers = HeaderMap::from_iter([(http::HeaderName::from_static(HEADER), text.parse().unwrap())]);
             AnswerBy::told(&headers).map(AnswerBy::left)

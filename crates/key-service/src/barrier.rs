@@ -493,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_the_recorded_ones() {
+    fn records_match_golden_file() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/barrier.txt"));
         let term = LockedKey::copy_from(golden.array("term"));
         let barrier = Barrier::from_first_term(golden::CLUSTER, 7, &term);
@@ -506,13 +506,13 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_kinds_are_stable() {
+    fn kind_discriminants_are_stable() {
         let numbers = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 23, 24, 25, 30, 31, 32, 33, 34, 40, 45, 60, 70];
         assert_eq!(KINDS.map(|kind| kind as u8), numbers);
     }
 
     #[test]
-    fn records_of_all_sizes_open() {
+    fn records_of_all_sizes_round_trip() {
         let barrier = barrier();
         for (key_bytes, bytes) in [(0, 0), (1, 1), (101, 63), (102, 64), (103, 65), (5_000, 300_000)] {
             let (key, plaintext) = (vec![3; key_bytes], vec![5; bytes]);
@@ -523,7 +523,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_is_refused() {
+    fn every_bit_flip_is_rejected() {
         let barrier = barrier();
         let sealed = barrier.seal(SealedKind::StateRecord, b"key", b"plaintext");
         for bit in 0..sealed.len() * 8 {
@@ -540,7 +540,7 @@ mod tests {
     }
 
     #[test]
-    fn records_cannot_be_swapped_between_kinds_keys_and_clusters() {
+    fn record_is_bound_to_kind_key_and_cluster() {
         let term = LockedKey::copy_from(&[1; 32]);
         let barrier = Barrier::from_first_term(ClusterId([1; 16]), 1, &term);
         let other_cluster = Barrier::from_first_term(ClusterId([2; 16]), 1, &term);
@@ -568,7 +568,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_record_is_named_as_such() {
+    fn truncated_record_is_too_short() {
         let barrier = barrier();
         let sealed = barrier.seal(SealedKind::NextToken, b"", b"");
         for length in 0..sealed.len() {
@@ -577,7 +577,7 @@ mod tests {
     }
 
     #[test]
-    fn old_terms_open_and_the_newest_seals() {
+    fn old_terms_decrypt_and_newest_encrypts() {
         let barrier = Barrier::from_first_term(golden::CLUSTER, 2, &LockedKey::copy_from(&[2; 32]));
         let old = barrier.seal(SealedKind::LogPayload, b"", b"old");
         barrier.insert_term(5, &LockedKey::copy_from(&[5; 32]));
@@ -591,7 +591,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_is_taken_by_those_that_hold_the_term_before_it_and_by_nobody_else() {
+    fn successor_requires_preceding_term() {
         let old = || Barrier::from_first_term(golden::CLUSTER, 1, &LockedKey::copy_from(&[1; 32]));
         let (first, second, third) = (old(), old(), old());
         second.insert_term(2, &LockedKey::copy_from(&[2; 32]));
@@ -624,7 +624,7 @@ mod tests {
     }
 
     #[test]
-    fn the_count_of_a_term_goes_on_from_what_was_sealed_before() {
+    fn seal_count_includes_earlier_processes() {
         let barrier = barrier();
         barrier.seal(SealedKind::LogPayload, b"", b"text");
         barrier.count_from(1, 7);
@@ -633,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn terms_that_are_retired_open_nothing_and_the_newest_stays() {
+    fn retiring_drops_old_terms_but_keeps_newest() {
         let barrier = barrier();
         let old = barrier.seal(SealedKind::LogPayload, b"", b"old");
         barrier.insert_term(2, &LockedKey::copy_from(&[2; 32]));
@@ -646,7 +646,7 @@ mod tests {
     }
 
     #[test]
-    fn a_barrier_up_to_a_term_seals_under_it_whatever_comes_later() {
+    fn up_to_ignores_later_changes() {
         let barrier = barrier();
         barrier.insert_term(2, &LockedKey::copy_from(&[2; 32]));
         barrier.insert_term(5, &LockedKey::copy_from(&[5; 32]));
@@ -660,7 +660,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retired_term_opens_nothing_any_more() {
+    fn retired_term_cannot_decrypt() {
         let barrier = barrier();
         let seal = || barrier.seal(SealedKind::AccessKeySecret, b"key", b"secret");
         let old = seal();
@@ -673,7 +673,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_is_cut_to_the_links_of_the_terms_that_are_left() {
+    fn chain_is_trimmed_to_remaining_terms() {
         let barriers: Vec<Barrier> = (1..=3)
             .map(|newest| {
                 let barrier = Barrier::from_first_term(golden::CLUSTER, 1, &LockedKey::copy_from(&[1; 32]));
@@ -698,7 +698,7 @@ mod tests {
     }
 
     #[test]
-    fn barriers_are_shared_between_threads() {
+    fn barrier_is_send_and_sync() {
         fn shared<T: Send + Sync>() {}
         shared::<Barrier>();
     }

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blob_is_the_recorded_one() {
+    fn blob_matches_golden_file() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/ciphertext-blob.txt"));
         let material = KeyMaterial::from_bytes(golden::account(), golden::KEY, 3, golden.array("material"));
         let plaintext = Plaintext::copy_from(golden.bytes("plaintext"));
@@ -122,7 +122,7 @@ mod tests {
 
     /// A bit flip outside the ciphertext and tag is rejected before anything is decrypted.
     #[test]
-    fn every_flipped_bit_of_blob_and_context_is_refused() {
+    fn blob_or_context_bit_flip_is_rejected() {
         let (material, context) = (material(), context());
         let blob = material.encrypt(&context, &Plaintext::copy_from(b"value")).unwrap();
         assert_eq!(blob.len(), OVERHEAD_BYTES + 5);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_bit_of_the_header_names_another_key_or_none() {
+    fn header_bit_flip_changes_parsed_key() {
         let blob = material().encrypt(&context(), &Plaintext::copy_from(b"value")).unwrap();
         let header = BlobHeader::parse(&blob).unwrap();
         for bit in 0..PREFIX_BYTES * 8 {
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blob_needs_its_key_its_material_and_its_context() {
+    fn blob_is_bound_to_key_material_and_context() {
         let material = material();
         let blob = material.encrypt(&context(), &Plaintext::copy_from(b"value")).unwrap();
         for other in [
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn blobs_of_other_layers_are_none() {
+    fn blobs_of_other_layers_are_rejected() {
         let material = material();
         let sealed = material.seal(&crate::Barrier::ephemeral(golden::CLUSTER));
         assert_eq!(BlobHeader::parse(&sealed), Err(Refused(Cause::Format)));
@@ -210,12 +210,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_parser_fail(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn parser_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = BlobHeader::parse(&bytes);
         }
 
         #[test]
-        fn bytes_behind_a_right_header_make_no_plaintext(tail in proptest::collection::vec(any::<u8>(), 81..200)) {
+        fn forged_body_with_valid_header_is_rejected(tail in proptest::collection::vec(any::<u8>(), 81..200)) {
             let material = material();
             let blob = material.encrypt(&context(), &Plaintext::copy_from(b"value")).unwrap();
             let forged = [&blob[..PREFIX_BYTES], &tail].concat();

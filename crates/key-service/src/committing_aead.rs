@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_of_a_key_blob_is_refused() {
+    fn key_blob_bit_flip_is_rejected() {
         let (key, aad) = (key(1), b"aad of the key");
         let blob = wrap_key(&SALT, &BY, &key, aad, &LockedKey::copy_from(&[9; 32]));
         assert_eq!(unwrap_key(&BY, &key, aad, &blob).unwrap().expose_secret(), &[9; 32]);
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_of_a_value_is_refused() {
+    fn value_bit_flip_is_rejected() {
         let (key, aad) = (key(1), b"aad of the value");
         let blob = seal_value(&SALT, &key, aad, b"value");
         assert_eq!(open_value(&key, aad, &blob).unwrap().as_slice(), b"value");
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn the_commitment_refuses_before_the_tag_is_looked_at() {
+    fn commitment_is_checked_before_tag() {
         let blob = seal_value(&SALT, &key(1), b"aad", b"value");
         let opened = |key: &LockedKey, aad: &[u8], blob: &[u8]| open_value(key, aad, blob).map(drop);
         assert_eq!(opened(&key(2), b"aad", &blob), Err(Refused(Cause::Commitment)));
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn short_blobs_are_refused_at_every_length() {
+    fn truncated_blobs_are_rejected() {
         let key = key(1);
         let blob = seal_value(&SALT, &key, b"", b"value");
         let wrapped = wrap_key(&SALT, &BY, &key, b"", &key);
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blob_opens_only_under_the_key_that_its_header_names() {
+    fn header_must_match_wrapping_key() {
         let key = key(1);
         let blob = wrap_key(&SALT, &BY, &key, b"", &key);
         let account = AccountId::from_number(1);
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn two_seals_of_one_value_share_nothing() {
+    fn encryption_is_randomized() {
         let key = key(1);
         let one = seal_value(&crate::random::bytes(), &key, b"", b"value");
         let other = seal_value(&crate::random::bytes(), &key, b"", b"value");
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ciphertext_that_opens_under_two_keys_is_refused_by_the_commitment() {
+    fn commitment_rejects_key_collision() {
         let (mine, theirs) = (key(1), key(2));
         let (derived, other) = (Derived::new(&mine, &SALT, b"aad"), Derived::new(&theirs, &SALT, b"aad"));
         let mut blob = [VALUE_PREFIX.as_slice(), &SALT, derived.commitment()].concat();
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn account_digits_are_those_of_the_account() {
+    fn account_digits_match_account_id() {
         for text in ["000000000000", "000000000042", "999999999999"] {
             let account: AccountId = text.parse().unwrap();
             assert_eq!(account_digits(account.number()), *text.as_bytes());

@@ -98,7 +98,7 @@ mod tests {
     use crate::golden::{self, Golden};
 
     #[test]
-    fn canonical_form_is_the_recorded_one() {
+    fn canonical_form_matches_golden_file() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/context.txt"));
         let context = EncryptionContext::new(&[("ä", "ü"), ("b", ""), ("a", "1"), ("B", "2")]).unwrap();
         golden.check("unsorted-pairs", context.canonical());
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_cannot_lend_bytes_to_its_neighbour() {
+    fn pair_boundaries_are_unambiguous() {
         let contexts = [
             EncryptionContext::new(&[("a", "bc")]).unwrap(),
             EncryptionContext::new(&[("ab", "c")]).unwrap(),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_held() {
+    fn limits_are_enforced() {
         assert_eq!(EncryptionContext::new(&[("b", "2"), ("", "")]), Err(ContextError::EmptyKey));
         assert_eq!(EncryptionContext::new(&[("a", "1"), ("a", "2")]), Err(ContextError::DuplicateKey));
         let fits = "x".repeat(CONTEXT_BYTES - 2 - 4 - 1);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_context_of_a_secret_is_a_context_of_its_pairs() {
+    fn secret_context_equals_its_pairs() {
         let (arn, version) = (golden::arn(), golden::version());
         let pairs = [("SecretVersionId", version.as_str()), ("SecretARN", arn.as_str())];
         assert_eq!(secret_context(&arn, &version), EncryptionContext::new(&pairs).unwrap());

@@ -79,7 +79,7 @@ mod tests {
     use crate::golden::{self, Golden};
 
     #[test]
-    fn values_are_the_recorded_ones() {
+    fn values_match_golden_file() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/value.txt"));
         let data_key = DataKey::from_secret(LockedKey::copy_from(golden.array("data-key")));
         let value = Plaintext::copy_from(golden.bytes("plaintext"));
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_opens_only_in_its_place() {
+    fn value_is_bound_to_arn_version_and_kind() {
         let data_key = DataKey::generate();
         let (arn, version) = (golden::arn(), golden::version());
         let value = Plaintext::copy_from(b"value");
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_all_sizes_come_back() {
+    fn values_of_all_sizes_round_trip() {
         let data_key = DataKey::generate();
         let (arn, version) = (golden::arn(), golden::version());
         for bytes in [0, 1, 64, 65, types::limits::SECRET_VALUE_BYTES] {

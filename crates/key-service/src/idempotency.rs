@@ -87,7 +87,7 @@ mod tests {
     use crate::golden::{self, Golden};
 
     #[test]
-    fn fingerprints_are_the_recorded_ones() {
+    fn fingerprints_match_golden_file() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/fingerprint.txt"));
         let key = IdempotencyKey::from_bytes(golden.array("key"));
         let value = Plaintext::copy_from(golden.bytes("plaintext"));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_that_makes_a_request_is_in_its_fingerprint() {
+    fn fingerprint_covers_every_request_field() {
         let key = IdempotencyKey::generate();
         let (namespace, name, token) = (golden::namespace(), golden::name(), golden::version());
         let value = Plaintext::copy_from(b"value");
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_comes_back_from_its_record_only() {
+    fn key_opens_only_from_its_own_record() {
         let barrier = Barrier::ephemeral(golden::CLUSTER);
         let key = IdempotencyKey::generate();
         let opened = IdempotencyKey::open(&barrier, &key.seal(&barrier)).unwrap();

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn sealed_material_is_the_recorded_one() {
+    fn sealed_material_matches_golden_file() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/key-material.txt"));
         let term = LockedKey::copy_from(golden.array("term"));
         let barrier = Barrier::from_first_term(golden::CLUSTER, 7, &term);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn wrapped_data_keys_are_the_recorded_ones() {
+    fn wrapped_data_key_matches_golden_file() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/data-key.txt"));
         let material = KeyMaterial::from_bytes(golden::account(), golden::KEY, 3, golden.array("material"));
         let data_key = DataKey::from_secret(LockedKey::copy_from(golden.array("data-key")));
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn material_opens_only_as_what_it_was_sealed_as() {
+    fn material_is_bound_to_account_key_and_version() {
         let barrier = Barrier::ephemeral(golden::CLUSTER);
         let sealed = material().seal(&barrier);
         let (account, key) = (golden::account(), golden::KEY);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn material_of_another_cluster_or_term_is_refused() {
+    fn material_is_bound_to_cluster_and_term() {
         let term = LockedKey::copy_from(&[1; 32]);
         let barrier = Barrier::from_first_term(ClusterId([1; 16]), 1, &term);
         let sealed = material().seal(&barrier);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_data_key_needs_its_context_and_its_material() {
+    fn data_key_is_bound_to_context_and_material() {
         let material = material();
         let (data_key, wrapped) = material.generate_data_key(&golden_context());
         let unwrapped = material.unwrap_data_key(&wrapped, &golden_context()).unwrap();
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rewrapped_data_key_is_the_same_key() {
+    fn rewrapping_preserves_data_key() {
         let (old, new) = (material(), KeyMaterial::generate(golden::account(), KeyId([9; 16]), 1));
         let (data_key, wrapped) = old.generate_data_key(&golden_context());
         let rewrapped =

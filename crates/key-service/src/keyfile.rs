@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn raw_and_hexadecimal_files_hold_the_same_key() {
+    fn raw_and_hex_keyfiles_are_equivalent() {
         let dir = tempfile::tempdir().unwrap();
         let key = [0xa5; 32];
         let digits = hex::encode(key);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn files_that_hold_no_key_are_refused() {
+    fn malformed_keyfiles_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");
         let marked_twice = "\u{feff}".repeat(2) + &"a".repeat(64);
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn files_that_others_can_touch_are_refused() {
+    fn loose_permissions_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");
         for mode in [0o644, 0o640, 0o660, 0o620, 0o601, 0o604, 0o610] {
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_credential_may_be_readable_for_its_group_and_no_more() {
+    fn credential_may_only_be_group_readable() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("root-key");
         put(&path, &[1; 32], 0o600);
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_another_user_is_refused() {
+    fn file_of_another_user_is_rejected() {
         // Changing a file's owner requires privileges, so the test is skipped without them.
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn links_directories_and_pipes_are_refused() {
+    fn symlinks_directories_and_pipes_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("key");
         put(&target, &[1; 32], 0o600);
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_keyfile_is_private_and_never_overwrites() {
+    fn create_is_private_and_never_overwrites() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");
         let created = Keyfile::create(&path).unwrap();
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn the_root_key_comes_back_only_from_the_same_key_and_aad() {
+    fn unwrap_requires_same_key_and_aad() {
         let dir = tempfile::tempdir().unwrap();
         let keyfile = Keyfile::create(dir.path().join("key")).unwrap();
         let other = Keyfile::create(dir.path().join("other")).unwrap();
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_exchanged_is_noticed() {
+    fn replaced_keyfile_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");
         let keyfile = Keyfile::create(&path).unwrap();
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_keyfile_is_reported_with_the_cause() {
+    fn malformed_keyfile_error_gives_cause() {
         let digits = "a".repeat(KEY_DIGITS);
         for (content, cause) in [
             (b"\r\n".to_vec(), "it is empty"),

@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn own_terms_outlive_those_of_the_cluster() {
+    fn local_terms_outlive_cluster_terms() {
         let cluster = Barrier::ephemeral(ClusterId([1; 16]));
         let first = cluster.begin_own();
         let old = first.seal(SealedKind::AuditRun, b"place", b"old");
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn own_terms_open_under_their_name_and_in_their_form_only() {
+    fn local_terms_require_matching_name_and_format() {
         let cluster = Barrier::ephemeral(ClusterId([1; 16]));
         let sealed = cluster.seal_own(b"node 1", &cluster.begin_own());
         assert_eq!(cluster.open_own(b"node 2", &sealed).unwrap_err(), OpenError::NotAuthentic);

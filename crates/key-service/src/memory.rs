@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_lie_in_pages_that_are_locked_and_not_dumped() {
+    fn key_pages_are_locked_and_not_dumped() {
         let key = LockedKey::copy_from(&[1; KEY_BYTES]);
         let before = status();
         assert!(before.locked_bytes + before.unlocked_bytes >= SLAB_BYTES as u64);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_is_zero_when_it_is_given_back() {
+    fn freed_slot_is_zeroed() {
         let key = LockedKey::copy_from(&[0xaa; KEY_BYTES]);
         drop(key);
         assert!(pool().free.iter().all(|slot| **slot == [0; KEY_BYTES]));
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_reported_once_whenever_it_was() {
+    fn lock_failure_is_reported_once() {
         static REPORTS: AtomicUsize = AtomicUsize::new(0);
         fn report(_: &io::Error) {
             REPORTS.fetch_add(1, Ordering::Relaxed);

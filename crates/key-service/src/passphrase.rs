@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrap_is_the_recorded_one_and_every_part_of_it_counts() {
+    fn wrap_matches_golden_file_and_detects_tampering() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/passphrase.txt"));
         let text = std::str::from_utf8(golden.bytes("passphrase")).unwrap();
         let provider = passphrase(text);
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn costs_below_the_floor_or_without_bound_are_refused_before_they_are_paid() {
+    fn out_of_range_cost_is_rejected_before_derivation() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/passphrase.txt"));
         let (provider, wrap) = (passphrase("correct horse battery"), golden.bytes("wrap"));
         for (memory, passes, lanes) in [
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn short_passphrases_open_and_do_not_wrap() {
+    fn short_passphrase_unwraps_but_cannot_wrap() {
         let short = passphrase("eleven char");
         assert!(matches!(short.wrap(&RootKey::generate(), b""), Err(ProviderError::Weak(_))));
         for length in [0, MAX_PASSPHRASE_BYTES + 1] {
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn the_right_one_of_several_opens_and_wraps_again_at_the_old_cost() {
+    fn correct_candidate_unwraps_and_rewrap_keeps_cost() {
         let several = |texts: &[&str]| {
             let texts = texts.iter().map(|text| Zeroizing::new(text.as_bytes().to_vec())).collect();
             Passphrase::any_of("passphrase-1", texts, PassphraseCost::default())
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_chosen_within_the_bounds() {
+    fn memory_cost_is_range_checked() {
         for (memory_mib, may_be) in [(0, false), (63, false), (64, true), (1 << 10, true), (4 << 10, true)] {
             assert_eq!(PassphraseCost::with_memory_mib(memory_mib).is_some(), may_be, "{memory_mib} MiB");
             assert_eq!(PassphraseCost::MEMORY_MIB.contains(&memory_mib), may_be, "{memory_mib} MiB");
@@ -358,7 +358,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_parser_fail(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn parser_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             if let Ok((cost, _)) = parse_head(&bytes) {
                 prop_assert!(PassphraseCost::new(cost.memory_kib, cost.passes, cost.lanes).is_some());
             }

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_password_of_a_hash_has_it() {
+    fn only_correct_password_verifies() {
         let made = hash(b"correct horse").unwrap();
         assert_ne!(Some(&made), hash(b"correct horse").as_ref());
         assert!(verify(b"correct horse", Some(&made)));

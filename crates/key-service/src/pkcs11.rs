@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn a_helper_that_ends_hangs_or_talks_nonsense_makes_the_provider_unavailable() {
+    fn faulty_helper_makes_provider_unavailable() {
         let dir = tempfile::tempdir().unwrap();
         let long = Duration::from_secs(60);
         for (script, timeout, what) in [
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_pin_is_not_tried_again_before_the_file_changes() {
+    fn rejected_pin_waits_for_file_change() {
         let dir = tempfile::tempdir().unwrap();
         let tried = dir.path().join("tried");
         // Rejects the PIN in the first request and records the attempt.
@@ -456,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_that_cannot_be_noted_is_told() {
+    fn failure_to_record_rejection_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let script = "printf '\\001\\000\\000\\000\\002'; cat > /dev/null";
         let mut config = with_script(dir.path(), script, Duration::from_secs(60)).config;
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pin_that_others_can_read_is_not_used() {
+    fn world_readable_pin_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let provider = with_script(dir.path(), "exit 0", Duration::from_secs(60));
         fs::set_permissions(&provider.config.pin_file, fs::Permissions::from_mode(0o644)).unwrap();
@@ -476,7 +476,7 @@ mod tests {
 
     /// The helper replays the token's responses from the golden file, which pins the format and the AAD.
     #[test]
-    fn a_recorded_wrap_still_opens_and_no_bit_of_it_is_free() {
+    fn golden_wrap_opens_and_detects_tampering() {
         let golden = Golden::parse(include_str!("../../../tests/golden/key-service/pkcs11.txt"));
         let dir = tempfile::tempdir().unwrap();
         let said = [&33u32.to_le_bytes()[..], &[0], golden.bytes("wrapping")].concat();
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_that_no_token_has_are_refused() {
+    fn invalid_labels_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let config = with_script(dir.path(), "", Duration::from_secs(1)).config;
         for (token, key) in [("", "key"), ("token", ""), ("to\nken", "key"), (&"t".repeat(33), "key")] {
@@ -514,7 +514,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_the_parser_of_wraps_fail(bytes in proptest::collection::vec(any::<u8>(), 0..128)) {
+        fn wrap_parser_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..128)) {
             if let Ok(wrap) = Wrap::parse(&bytes) {
                 prop_assert_eq!(wrap.head.len() + wrap.blob.len(), bytes.len());
             }

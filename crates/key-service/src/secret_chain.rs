@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_successor_opens_under_the_secret_before_it_and_no_other() {
+    fn successor_decrypts_only_with_predecessor() {
         let sealed = seal_successor(b"next", b"first");
         assert_eq!(open_successor(&sealed, b"first").unwrap().as_slice(), b"next");
         assert!(open_successor(&sealed, b"other").is_err());

@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn any_three_of_five_open_in_any_order_and_two_do_not() {
+    fn threshold_shares_unwrap_in_any_order() {
         let (root, shares, wrap) = wrapped();
         for one in 0..5 {
             for two in (0..5).filter(|two| *two != one) {
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_a_double_and_a_wrong_share_are_named() {
+    fn errors_identify_the_bad_share() {
         let (_, shares, wrap) = wrapped();
         let (_, strange, _) = wrapped();
         let mut mixed = picked(&shares, &[0, 1]);
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistyped_share_is_named_by_its_place() {
+    fn mistyped_share_is_reported_by_position() {
         let (_, shares, _) = wrapped();
         let mut texts: Vec<String> = shares.iter().map(|share| share.to_text().to_string()).collect();
         let last = texts[1].pop().unwrap();
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn another_root_key_goes_under_the_same_shares() {
+    fn rewrap_keeps_shares_valid() {
         let (_, shares, wrap) = wrapped();
         let given = Shamir::from_shares(picked(&shares, &[0, 2, 4]), None).unwrap();
         let new = RootKey::generate();
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn every_changed_bit_and_every_length_of_a_wrap_is_refused() {
+    fn corrupt_or_truncated_wrap_is_rejected() {
         let (_, shares, wrap) = wrapped();
         let given = Shamir::from_shares(shares, None).unwrap();
         for bit in 0..wrap.len() * 8 {
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_checked_by_itself_against_the_keyring() {
+    fn single_share_verifies_against_keyring() {
         let cluster = types::ClusterId([1; 16]);
         let now = types::Timestamp::from_millis(1);
         let (shamir, shares) = Shamir::deal(3, 5).unwrap();
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn sets_that_protect_nothing_are_not_dealt() {
+    fn invalid_threshold_or_count_is_rejected() {
         for (threshold, count) in [(0, 0), (0, 3), (1, 1), (1, 3), (4, 3), (2, 33), (255, 255)] {
             assert_eq!(Shamir::deal(threshold, count).unwrap_err(), ShareError::Numbers, "{threshold} of {count}");
         }

@@ -52,7 +52,7 @@ mod tests {
     const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
     #[test]
-    fn a_term_is_due_at_its_bounds_and_not_before() {
+    fn term_is_due_exactly_at_limits() {
         let (bounds, created) = (TermBounds::default(), Timestamp::from_millis(5));
         let at = |day: u64, millis: u64| Timestamp::from_millis(5 + day * DAY_MS - millis);
         assert_eq!(bounds.due(Some(created), u64::from(u32::MAX), at(90, 1)), None);
@@ -62,12 +62,12 @@ mod tests {
     }
 
     #[test]
-    fn a_term_of_unknown_age_is_due() {
+    fn term_of_unknown_age_is_due() {
         assert_eq!(TermBounds::default().due(None, 0, Timestamp::from_millis(1)), Some(TermDue::Age));
     }
 
     #[test]
-    fn a_clock_that_went_back_makes_no_term_due() {
+    fn clock_rollback_does_not_trigger_rotation() {
         let created = Some(Timestamp::from_millis(1_000));
         assert_eq!(TermBounds::default().due(created, 0, Timestamp::from_millis(1)), None);
     }

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_holder_of_the_term_signs_for_it() {
+    fn only_term_holder_can_sign() {
         let (barrier, other) = (barrier(), Barrier::ephemeral(ClusterId([7; 16])));
         let (key, signature) = (barrier.public_key(1).unwrap(), barrier.sign(1, b"message").unwrap());
         assert!(key.has_signed(b"message", &signature));
@@ -105,7 +105,7 @@ mod tests {
 
     /// Nodes receive newer terms as subkeys and must derive the same key from them.
     #[test]
-    fn those_that_were_handed_a_term_hold_the_same_key() {
+    fn transferred_term_yields_same_public_key() {
         let (old, new) = (barrier(), barrier());
         new.insert_term(2, &LockedKey::copy_from(&[2; 32]));
         old.admit_successor(&old.seal_successor(&new).unwrap()).unwrap();
@@ -114,7 +114,7 @@ mod tests {
 
     /// Nodes store the public key on disk, so it must not change.
     #[test]
-    fn a_public_key_is_the_recorded_one_and_survives_its_text() {
+    fn public_key_is_stable_and_round_trips() {
         let key = barrier().public_key(1).unwrap();
         assert_eq!(key.to_string().parse(), Ok(key));
         assert!("00".parse::<TermPublicKey>().is_err());

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn all_terms_come_over() {
+    fn transfer_includes_all_terms() {
         let (giving, key) = (giving(), TransferKey::generate());
         let transfer = giving.seal_for(key.public(), b"binding").unwrap();
         let taken = key.open(CLUSTER, b"binding", &transfer).unwrap();
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_key_the_cluster_and_the_binding_that_were_meant_open_it() {
+    fn wrong_key_cluster_or_binding_is_rejected() {
         let giving = giving();
         let refused = TransferRefused("it is not authentic");
         let (key, other) = (TransferKey::generate(), TransferKey::generate());
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_were_changed_or_cut_are_refused() {
+    fn corrupt_or_truncated_transfer_is_rejected() {
         let giving = giving();
         for at in [0, 31, 32, 40, 32 + 2 * TERM_BYTES, 32 + 2 * TERM_BYTES + TAG_BYTES - 1] {
             let key = TransferKey::generate();

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_authentic_leaves_no_plaintext() {
+    fn failed_authentication_writes_no_plaintext() {
         let (key, nonce) = ([1; 32], [2; NONCE_BYTES]);
         let (plaintext, mut sealed, mut opened) = ([0x5a; 100], [0; 100], [0; 100]);
         let tag = encrypt(&key, &nonce, b"aad", &plaintext, &mut sealed);

@@ -113,7 +113,7 @@ fn kill(pid: u32) {
 
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn a_token_gives_the_root_key_back_after_a_restart() {
+fn token_unwraps_root_key_after_restart() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
     assert_eq!(provider.id(), "pkcs11-conclave test/root");
@@ -126,7 +126,7 @@ fn a_token_gives_the_root_key_back_after_a_restart() {
 
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn a_wrap_opens_under_its_key_and_aad_only() {
+fn unwrap_requires_matching_key_and_aad() {
     let hsm = SoftHsm::new();
     let (one, other) = (hsm.with_key("one"), hsm.with_key("other"));
     let (_, unsealed) = Keyring::create(CLUSTER, &[&one], NOW).unwrap();
@@ -145,7 +145,7 @@ fn a_wrap_opens_under_its_key_and_aad_only() {
 
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn the_key_is_made_once_and_must_be_there() {
+fn key_must_exist_and_is_created_once() {
     let hsm = SoftHsm::new();
     let missing = hsm.provider("root").health().unwrap_err().to_string();
     assert!(missing.ends_with("token conclave test has no AES key root"), "{missing}");
@@ -157,7 +157,7 @@ fn the_key_is_made_once_and_must_be_there() {
 
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn the_death_of_the_helper_costs_at_most_one_use() {
+fn helper_crash_fails_at_most_one_request() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
     let (keyring, sealed) = sealed_by(&provider);
@@ -173,7 +173,7 @@ fn the_death_of_the_helper_costs_at_most_one_use() {
 
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn a_wrong_pin_is_tried_once() {
+fn wrong_pin_is_tried_once() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
     hsm.write_pin("000000");
@@ -188,7 +188,7 @@ fn a_wrong_pin_is_tried_once() {
 
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn without_the_token_the_provider_is_named_and_another_one_opens() {
+fn missing_token_falls_back_to_other_provider() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
     let keyfile = Keyfile::create(hsm.path("keyfile")).unwrap();
@@ -220,7 +220,7 @@ fn without_the_token_the_provider_is_named_and_another_one_opens() {
 /// The PIN and keys must not be visible to other users of the machine.
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn the_pin_stands_in_no_argument_and_no_environment() {
+fn pin_is_not_in_arguments_or_environment() {
     let hsm = SoftHsm::new();
     let provider = hsm.with_key("root");
     provider.health().unwrap();

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_host_and_port() {
+    fn address_requires_host_and_port() {
         for good in ["127.0.0.1:7401", "[::1]:7401", "node-1.internal:7401", "localhost:1"] {
             let target = Target::parse(good).unwrap();
             assert_eq!(target.origin.to_string(), format!("https://{good}/"));

@@ -153,7 +153,7 @@ mod tests {
     const CLUSTER: ClusterId = ClusterId([0xab; 16]);
 
     #[test]
-    fn a_node_has_one_spelling() {
+    fn node_uri_must_be_canonical() {
         let node = PeerIdentity { cluster: CLUSTER, node: NodeId(7) };
         assert_eq!(node.uri(), "conclave://abababab-abab-abab-abab-abababababab/node/7");
         assert_eq!(PeerIdentity::parse(&node.uri()), Ok(node));
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_root_of_a_tenant_is_no_root_of_the_cluster() {
+    fn tenant_root_is_not_cluster_root() {
         let tenant = ClientIdentity::tenant_root(CLUSTER, "000000000042".parse().unwrap());
         assert_eq!(tenant.uri(), "conclave://abababab-abab-abab-abab-abababababab/tenant/000000000042/root");
         assert_eq!(ClientIdentity::parse(tenant.uri()), Ok(tenant.clone()));
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_never_a_node() {
+    fn node_uri_is_rejected_as_client() {
         let node = PeerIdentity { cluster: CLUSTER, node: NodeId(7) };
         assert_eq!(ClientIdentity::parse(&node.uri()), Err(IdentityError::NodeAsClient));
         assert_eq!(ClientIdentity::parse(&node.uri().to_uppercase().to_lowercase()), Err(IdentityError::NodeAsClient));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn the_root_client_is_of_one_cluster() {
+    fn root_client_is_bound_to_cluster() {
         let account: AccountId = "000000000042".parse().unwrap();
         let root = ClientIdentity::root(CLUSTER, account);
         assert_eq!(root.uri(), "conclave://abababab-abab-abab-abab-abababababab/account/000000000042/root");

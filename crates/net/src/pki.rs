@@ -490,7 +490,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_signs_leaves_and_its_successor_for_ten_years() {
+    fn ca_has_expected_constraints_and_lifetime() {
         with_parsed(authority().to_pem().0, |ca| {
             let constraints = ca.basic_constraints().unwrap().unwrap();
             assert!(constraints.critical && constraints.value.ca);
@@ -504,7 +504,7 @@ mod tests {
     }
 
     #[test]
-    fn the_validity_of_certificates_is_read_from_their_file() {
+    fn validity_periods_are_read_from_pem() {
         let ca = authority();
         let leaf = ca.issue_server(&["localhost".to_owned()], now()).unwrap().certificate;
         let both = format!("{leaf}{}", ca.to_pem().0);
@@ -514,7 +514,7 @@ mod tests {
     }
 
     #[test]
-    fn leaves_carry_their_names_usages_and_key_ids() {
+    fn leaves_have_names_usages_and_key_ids() {
         let ca = authority();
         let hosts = ["node-1.internal".to_owned(), "10.0.0.1".to_owned(), "::1".to_owned()];
         let node = ca.issue_node(CLUSTER, NodeId(1), &hosts, now()).unwrap();
@@ -551,7 +551,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_with_two_uris_names_nobody() {
+    fn certificate_with_two_uris_has_no_identity() {
         let ca = authority();
         let names = ["conclave://07070707-0707-0707-0707-070707070707/node/1", "spiffe://corp/billing"]
             .map(|uri| uri_name(uri).unwrap());
@@ -565,7 +565,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_comes_back_from_its_pem() {
+    fn ca_round_trips_through_pem() {
         let ca = authority();
         let (certificate, key) = ca.to_pem();
         let copy = |key: &PrivateKeyPem| PrivateKeyPem::new(key.expose_secret().to_owned());
@@ -587,7 +587,7 @@ mod tests {
     }
 
     #[test]
-    fn the_successor_of_an_authority_is_certified_under_its_own_name_and_key() {
+    fn cross_certificate_keeps_successor_name_and_key() {
         let (former, next) = (authority(), CertificateAuthority::create("next CA", now()).unwrap());
         let certified = former.certify(&next, now()).unwrap();
         let leaf = next.issue_server(&["localhost".to_owned()], now()).unwrap().certificate;
@@ -601,7 +601,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voucher_goes_with_the_authority_and_behind_what_it_issues() {
+    fn cross_certificate_accompanies_ca_and_leaves() {
         let (older, copy) = (authority(), |key: &PrivateKeyPem| PrivateKeyPem::new(key.expose_secret().to_owned()));
         let servers = CertificateAuthority::create("servers", now()).unwrap().vouched_by(&older, now()).unwrap();
         let (certificate, key) = servers.to_pem();
@@ -618,13 +618,13 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_for_servers_stands_behind_no_clients() {
+    fn server_ca_cannot_sign_clients() {
         let servers = CertificateAuthority::create_for_servers("servers", now()).unwrap();
         assert!(may_sign_clients(authority().to_pem().0) && !may_sign_clients(servers.to_pem().0));
     }
 
     #[test]
-    fn certificates_are_taken_apart_and_equal_ones_have_one_form() {
+    fn bundles_split_into_canonical_certificates() {
         let (one, other) = (authority(), authority());
         let (one, other) = (one.to_pem().0, other.to_pem().0);
         let windows = format!("a comment\r\n{}{other}", one.replace('\n', "\r\n"));
@@ -635,7 +635,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewed_certificate_can_have_the_hosts_and_the_lifetime_that_it_should() {
+    fn leaf_hosts_and_lifetime_are_configurable() {
         let hosts = ["node-1.internal".to_owned(), "10.0.0.1".to_owned(), "::1".to_owned()];
         let brief = authority().lasting(Duration::from_secs(120));
         let node = brief.issue_node(CLUSTER, NodeId(1), &hosts, now()).unwrap().certificate;
@@ -644,7 +644,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_names_are_refused() {
+    fn invalid_names_are_rejected() {
         let ca = authority();
         for host in ["", "a b", "https://x", "x:7400", "ä.example"] {
             assert!(matches!(ca.issue_server(&[host.to_owned()], now()), Err(PkiError::Host(_))), "{host}");
@@ -656,7 +656,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_and_serials_are_unique_and_keys_are_not_printed() {
+    fn keys_and_serials_are_unique_and_keys_redacted() {
         let ca = authority();
         let issue = || ca.issue_client("spiffe://corp/billing", "billing", now()).unwrap();
         let (a, b) = (issue(), issue());

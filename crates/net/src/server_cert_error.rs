@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_refusal_is_found_in_errors_of_sockets() {
+    fn certificate_error_is_found_inside_io_errors() {
         let of = |refusal: CertificateError| {
             let refused = io::Error::new(io::ErrorKind::InvalidData, rustls::Error::InvalidCertificate(refusal));
             WrongServer::of(&io::Error::other(refused))

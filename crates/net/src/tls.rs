@@ -456,7 +456,7 @@ mod tests {
     const CLUSTER: ClusterId = ClusterId([7; 16]);
 
     #[test]
-    fn a_node_does_not_start_with_a_certificate_that_peers_would_refuse() {
+    fn node_rejects_its_own_invalid_certificate() {
         let now = SystemTime::now();
         let ca = CertificateAuthority::create("nodes", now).unwrap();
         let (roots, _) = ca.to_pem();

@@ -211,7 +211,7 @@ async fn eventually(holds: impl Fn() -> bool) {
 }
 
 #[tokio::test]
-async fn a_node_is_known_by_its_certificate_on_the_peer_port() {
+async fn peer_is_identified_by_certificate() {
     let pki = Pki::new();
     let server = start(pki.peer_port(1), ListenerLimits::peer()).await;
     let said = call_peer(&server, &pki.dialer(&pki.node(2)), 1).await.unwrap();
@@ -219,7 +219,7 @@ async fn a_node_is_known_by_its_certificate_on_the_peer_port() {
 }
 
 #[tokio::test]
-async fn a_peer_is_dialled_whatever_its_host_name() {
+async fn dialer_ignores_peer_host_name() {
     let pki = Pki::new();
     let own = pki.nodes.issue_node(CLUSTER, NodeId(1), &["elsewhere.example".to_owned()], SystemTime::now()).unwrap();
     let tls = tls::peer_server_config(pki.nodes.to_pem().0, &own.certificate, &own.key, CLUSTER).unwrap();
@@ -228,7 +228,7 @@ async fn a_peer_is_dialled_whatever_its_host_name() {
 }
 
 #[tokio::test]
-async fn the_dialler_refuses_another_node_than_it_expects() {
+async fn dialer_rejects_unexpected_node() {
     let pki = Pki::new();
     let server = start(pki.peer_port(1), ListenerLimits::peer()).await;
     let error = call_peer(&server, &pki.dialer(&pki.node(2)), 3).await.unwrap_err();
@@ -236,7 +236,7 @@ async fn the_dialler_refuses_another_node_than_it_expects() {
 }
 
 #[tokio::test]
-async fn the_dialler_refuses_a_node_of_another_cluster_or_authority() {
+async fn dialer_rejects_other_cluster_or_ca() {
     let pki = Pki::new();
     let own = pki.node(2);
     let other = ClusterId([8; 16]);
@@ -253,7 +253,7 @@ async fn the_dialler_refuses_a_node_of_another_cluster_or_authority() {
 }
 
 #[tokio::test]
-async fn the_dialler_refuses_an_expired_node() {
+async fn dialer_rejects_expired_node() {
     let pki = Pki::new();
     let old = pki.nodes.issue_node(CLUSTER, NodeId(1), &hosts(), SystemTime::now() - 2 * YEAR).unwrap();
     let tls = tls::peer_server_config(pki.nodes.to_pem().0, &old.certificate, &old.key, CLUSTER).unwrap();
@@ -263,7 +263,7 @@ async fn the_dialler_refuses_an_expired_node() {
 }
 
 #[tokio::test]
-async fn a_certificate_counts_between_nodes_after_its_end_if_its_key_is_pinned() {
+async fn pinned_key_allows_expired_peer_certificate() {
     let pki = Pki::new();
     let ended = |id| {
         let issued = pki.nodes.issue_node(CLUSTER, NodeId(id), &[], SystemTime::now() - 2 * YEAR).unwrap();
@@ -286,7 +286,7 @@ async fn a_certificate_counts_between_nodes_after_its_end_if_its_key_is_pinned()
 }
 
 #[tokio::test]
-async fn nodes_go_on_with_new_certificates_of_a_new_authority() {
+async fn peers_switch_to_new_ca_and_certificates() {
     let (old, new) = (Pki::new(), Pki::new());
     let (one, two) = (old.dialer(&old.node(1)), old.dialer(&old.node(2)));
     let server = start(one.server().unwrap(), ListenerLimits::peer()).await;
@@ -308,7 +308,7 @@ async fn nodes_go_on_with_new_certificates_of_a_new_authority() {
 }
 
 #[tokio::test]
-async fn a_client_port_is_renewed_while_it_serves_and_lets_go_of_clients_that_it_trusts_no_more() {
+async fn client_port_renewal_disconnects_distrusted_clients() {
     let (old, new) = (Pki::new(), Pki::new());
     let tls = old.client_port();
     let server = start(tls.clone(), ListenerLimits::client()).await;
@@ -326,7 +326,7 @@ async fn a_client_port_is_renewed_while_it_serves_and_lets_go_of_clients_that_it
 }
 
 #[tokio::test]
-async fn the_peer_port_serves_nobody_but_nodes_of_its_cluster() {
+async fn peer_port_accepts_only_cluster_nodes() {
     let pki = Pki::new();
     let server = start(pki.peer_port(1), ListenerLimits::peer()).await;
     let stats = server.handle.stats().clone();
@@ -356,7 +356,7 @@ async fn the_peer_port_serves_nobody_but_nodes_of_its_cluster() {
 }
 
 #[tokio::test]
-async fn a_client_without_a_certificate_is_served_as_nobody() {
+async fn client_without_certificate_is_anonymous() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let config = dial(&pki.clients, None);
@@ -366,7 +366,7 @@ async fn a_client_without_a_certificate_is_served_as_nobody() {
 }
 
 #[tokio::test]
-async fn a_client_is_known_by_its_certificate_on_both_protocols() {
+async fn client_is_identified_on_http1_and_http2() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let account = "123456789012".parse().unwrap();
@@ -382,7 +382,7 @@ async fn a_client_is_known_by_its_certificate_on_both_protocols() {
 }
 
 #[tokio::test]
-async fn the_client_port_refuses_a_certificate_that_is_not_a_clients() {
+async fn client_port_rejects_non_client_certificates() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let stats = server.handle.stats().clone();
@@ -405,7 +405,7 @@ async fn the_client_port_refuses_a_certificate_that_is_not_a_clients() {
 }
 
 #[tokio::test]
-async fn an_authority_of_servers_counts_by_its_voucher_and_makes_no_clients() {
+async fn cross_signed_ca_is_trusted_for_servers_only() {
     let (pki, now) = (Pki::new(), SystemTime::now());
     let servers = authority("servers").vouched_by(&pki.clients, now).unwrap();
     let own = servers.issue_server(&hosts(), now).unwrap();
@@ -418,7 +418,7 @@ async fn an_authority_of_servers_counts_by_its_voucher_and_makes_no_clients() {
 }
 
 #[tokio::test]
-async fn a_client_whose_certificate_cannot_be_used_is_told_why_and_has_to_connect_again() {
+async fn unusable_certificate_gets_reason_and_disconnect() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let (clients, now) = (&pki.clients, SystemTime::now());
@@ -451,7 +451,7 @@ async fn a_client_whose_certificate_cannot_be_used_is_told_why_and_has_to_connec
 }
 
 #[tokio::test]
-async fn a_client_refuses_a_server_of_another_name_or_authority() {
+async fn client_rejects_wrong_server_name_or_ca() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     ask_once(server.address, &dial(&Pki::new().clients, None)).await.unwrap_err();
@@ -463,7 +463,7 @@ async fn a_client_refuses_a_server_of_another_name_or_authority() {
 }
 
 #[tokio::test]
-async fn only_the_client_port_speaks_older_tls() {
+async fn only_client_port_accepts_tls_1_2() {
     let pki = Pki::new();
     let own = pki.node(2);
     let old = |config: Arc<ClientConfig>, ca: &CertificateAuthority, own: Option<&Issued>| {
@@ -519,7 +519,7 @@ async fn peers_are_verified_on_each_connection() {
 }
 
 #[tokio::test]
-async fn connections_above_the_bound_are_dropped_until_one_ends() {
+async fn connections_over_limit_are_dropped() {
     const BOUND: usize = 10;
     let pki = Pki::new();
     let limits = ListenerLimits { connections: BOUND, source_share_percent: 100, ..ListenerLimits::client() };
@@ -553,7 +553,7 @@ async fn connections_above_the_bound_are_dropped_until_one_ends() {
 
 #[cfg(target_os = "linux")] // Other systems have only one loopback address.
 #[tokio::test]
-async fn idle_connections_of_one_source_leave_the_port_open() {
+async fn one_source_cannot_exhaust_connections() {
     const BOUND: usize = 10;
     let pki = Pki::new();
     let limits = ListenerLimits { connections: BOUND, handshake_timeout: PATIENCE, ..ListenerLimits::client() };
@@ -570,7 +570,7 @@ async fn idle_connections_of_one_source_leave_the_port_open() {
 }
 
 #[tokio::test]
-async fn a_client_that_says_nothing_or_half_of_it_is_cut_off() {
+async fn silent_or_stalled_client_is_disconnected() {
     let pki = Pki::new();
     let brief = Duration::from_millis(150);
     // Far apart, so that a slow machine does not confuse the two timeouts.
@@ -608,7 +608,7 @@ async fn a_client_that_says_nothing_or_half_of_it_is_cut_off() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_take_its_answer_is_cut_off_and_others_have_room_again() {
+async fn slow_reader_is_disconnected_and_budget_freed() {
     let pki = Pki::new();
     let limits = ListenerLimits {
         unsent_bytes: LARGE_BYTES + (1 << 20),
@@ -633,7 +633,7 @@ async fn a_client_that_does_not_take_its_answer_is_cut_off_and_others_have_room_
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_shake_hands_is_cut_off() {
+async fn handshake_timeout_disconnects_client() {
     let pki = Pki::new();
     let limits = ListenerLimits { handshake_timeout: Duration::from_millis(100), ..ListenerLimits::client() };
     let server = start(pki.client_port(), limits).await;
@@ -644,7 +644,7 @@ async fn a_client_that_does_not_shake_hands_is_cut_off() {
 }
 
 #[tokio::test]
-async fn headers_above_the_bound_are_refused() {
+async fn oversized_headers_are_rejected() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let config = dial(&pki.clients, None);
@@ -678,7 +678,7 @@ async fn send_whole(server: SocketAddr, config: &ClientConfig, head: &str, rest:
 }
 
 #[tokio::test]
-async fn a_request_that_is_far_too_large_is_answered_all_the_same() {
+async fn oversized_request_still_gets_response() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let config = dial(&pki.clients, None);
@@ -706,7 +706,7 @@ async fn http1_header_names_are_title_case() {
 }
 
 #[tokio::test]
-async fn a_panic_ends_its_connection_only() {
+async fn panic_closes_only_its_connection() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let config = dial(&pki.clients, None);
@@ -720,7 +720,7 @@ async fn a_panic_ends_its_connection_only() {
 }
 
 #[tokio::test]
-async fn a_retired_node_loses_its_clients_of_grpc_and_tells_others_why() {
+async fn retired_node_refuses_standard_grpc_clients() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let ours = dial(&pki.clients, None);
@@ -745,7 +745,7 @@ async fn a_retired_node_loses_its_clients_of_grpc_and_tells_others_why() {
 }
 
 #[tokio::test]
-async fn a_shutdown_lets_requests_under_way_finish() {
+async fn shutdown_drains_in_flight_requests() {
     let pki = Pki::new();
     let server = start(pki.client_port(), ListenerLimits::client()).await;
     let config = dial(&pki.clients, None);
@@ -765,7 +765,7 @@ async fn a_shutdown_lets_requests_under_way_finish() {
 }
 
 #[tokio::test]
-async fn a_shutdown_cuts_off_what_does_not_finish() {
+async fn shutdown_aborts_requests_after_drain_timeout() {
     let pki = Pki::new();
     let limits = ListenerLimits { drain_timeout: Duration::from_millis(100), ..ListenerLimits::client() };
     let server = start(pki.client_port(), limits).await;
@@ -778,7 +778,7 @@ async fn a_shutdown_cuts_off_what_does_not_finish() {
 }
 
 #[tokio::test]
-async fn a_channel_finds_a_server_that_starts_later() {
+async fn channel_reconnects_to_restarted_server() {
     let pki = Pki::new();
     let server = start(pki.peer_port(1), ListenerLimits::peer()).await;
     let address = server.address;
@@ -827,7 +827,7 @@ async fn link(target: SocketAddr, cut: Arc<Notify>) -> SocketAddr {
 }
 
 #[tokio::test]
-async fn a_call_on_a_cut_link_fails_within_the_keep_alive() {
+async fn keep_alive_fails_call_on_dead_link() {
     let pki = Pki::new();
     let server = start(pki.peer_port(1), ListenerLimits::peer()).await;
     let cut = Arc::new(Notify::new());
@@ -877,7 +877,7 @@ impl CallingExchange for Says {
 }
 
 #[tokio::test]
-async fn a_connection_between_peers_begins_with_an_exchange_that_is_good_there_only() {
+async fn peer_exchange_is_bound_to_its_connection() {
     let pki = Pki::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();

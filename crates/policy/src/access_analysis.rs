@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_all_requests_share_decide_at_once() {
+    fn shared_keys_are_evaluated_immediately() {
         let named = |name| format!(r#""StringEquals":{{"aws:username":"{name}"}}"#);
         assert_eq!(conditions(&[("Allow", &named("ann"))], None), Some(vec![]));
         assert_eq!(conditions(&[("Allow", &format!("{MFA},{}", named("bert")))], None), None);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn open_conditions_are_told_where_they_matter() {
+    fn only_relevant_open_conditions_are_reported() {
         assert_eq!(conditions(&[("Allow", MFA), ("Allow", "")], None), Some(vec![]));
         assert_eq!(
             conditions(&[("Allow", MFA), ("Allow", OFFICE)], None).unwrap(),

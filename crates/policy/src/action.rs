@@ -493,7 +493,7 @@ mod tests {
     use crate::{Kind, Policy};
 
     #[test]
-    fn the_lint_of_policies_knows_every_action() {
+    fn linter_knows_every_action() {
         for action in Action::ALL {
             let text = format!(r#"{{"Statement":{{"Effect":"Deny","Action":"{}","Resource":"*"}}}}"#, action.name());
             let policy = Policy::parse(&text, Kind::Identity).unwrap();

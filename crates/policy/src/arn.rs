@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_matches_alone() {
+    fn parts_match_separately() {
         let none = Context::new();
         let arn = "arn:aws:iam::111122223333:role/a:b/c";
         for (pattern, fits) in [
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_may_stand_for_a_part_for_several_and_for_all() {
+    fn variable_may_span_several_parts() {
         let mut context = Context::new();
         context.set("aws:PrincipalAccount", "111122223333");
         context.set("aws:PrincipalArn", "arn:aws:iam::111122223333:role/a");

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_says_everything() {
+    fn operator_names_are_parsed() {
         let plain = operator("StringEquals");
         assert_eq!(plain, Operator { family: Family::String, negated: false, if_exists: false, quantifier: None });
         let rich = operator("ForAnyValue:StringNotLikeIfExists");
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_could_never_match_are_told_apart() {
+    fn invalid_operands_are_detected() {
         for (name, good, bad) in [
             ("NumericLessThan", "3.50", "three"),
             ("NumericLessThan", "-1", "1e5"),

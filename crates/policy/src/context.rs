@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_spelling_replaces_and_another_one_makes_ambiguous() {
+    fn key_in_different_case_becomes_ambiguous() {
         let mut context = Context::new();
         context.set("aws:ResourceTag/env", "a");
         context.set("aws:ResourceTag/env", "b");
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn every_one_of_many_keys_is_found_until_it_is_removed() {
+    fn many_keys_can_be_found_and_removed() {
         let keys: Vec<String> = (0..500).map(|number| format!("aws:ResourceTag/{number}")).collect();
         let mut context = Context::new();
         keys.iter().for_each(|key| context.set(key.as_str(), &key["aws:ResourceTag/".len()..]));
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_values_is_no_key() {
+    fn empty_list_is_absent_key() {
         let mut context = Context::new();
         context.set_many("aws:TagKeys", Vec::<String>::new());
         assert!(!context.has("aws:TagKeys"));

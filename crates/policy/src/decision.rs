@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_denial_is_worded_as_aws_words_it() {
+    fn denial_messages_match_aws() {
         let reason = |effect, layer| Decision { effect, layer, cause: None }.reason("kms:Decrypt");
         for (effect, layer, words) in [
             (Outcome::ImplicitDeny, Layer::Identity, "because no identity-based policy allows the kms:Decrypt action"),

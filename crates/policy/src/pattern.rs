@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_action_is_a_star_or_a_literal_prefix_and_a_name() {
+    fn action_is_wildcard_or_prefixed_name() {
         let action = ActionPattern::parse("SecretsManager:Get*").unwrap();
         assert_eq!((action.service.as_deref(), action.name.as_str()), (Some("secretsmanager"), "Get*"));
         assert_eq!(ActionPattern::parse("*").unwrap().service, None);
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resource_is_a_star_or_six_parts() {
+    fn resource_is_wildcard_or_arn() {
         for good in ["*", "arn:aws:secretsmanager:*:*:secret:prod/*", "arn:aws:s3:::bucket", "arn:aws:a:b:c:"] {
             assert!(ResourcePattern::parse(good).is_some(), "{good}");
         }

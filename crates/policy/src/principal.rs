@@ -74,14 +74,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_account_is_its_number_or_its_root() {
+    fn account_parses_from_id_or_root_arn() {
         let account = PrincipalPattern::Account("123456789012".parse().unwrap());
         assert_eq!(PrincipalPattern::aws("123456789012"), Some(account.clone()));
         assert_eq!(PrincipalPattern::aws("arn:aws:iam::123456789012:root"), Some(account));
     }
 
     #[test]
-    fn users_roles_and_sessions_are_named_without_wildcards() {
+    fn principal_arns_cannot_have_wildcards() {
         for good in [
             "arn:aws:iam::123456789012:user/alice",
             "arn:aws:iam::123456789012:user/division/alice",
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unique_id_stands_for_one_who_is_gone() {
+    fn unique_id_is_accepted() {
         let id = "AIDACKCEVSQ6C2EXAMPLE";
         assert_eq!(PrincipalPattern::aws(id), Some(PrincipalPattern::UniqueId(id.to_owned())));
         assert_eq!(PrincipalPattern::aws("AIDA"), None);

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_to_everybody_is_public_however_it_is_written() {
+    fn every_form_of_wildcard_principal_is_public() {
         for principal in [
             r#""Principal":"*""#,
             r#""Principal":{"AWS":"*"}"#,
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_condition_with_fixed_values_narrows_it() {
+    fn only_fixed_values_restrict_access() {
         let everybody = r#""Principal":"*""#;
         for narrow in [
             r#"{"StringEquals":{"aws:PrincipalOrgID":"o-1234567890"}}"#,
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_denial_is_never_public() {
+    fn deny_is_never_public() {
         let text = r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"*","Resource":"*"}}"#;
         assert!(!Policy::parse(text, Kind::Resource).unwrap().grants_public_access());
     }

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_arn_says_what_one_is() {
+    fn arn_determines_subject_kind() {
         for (arn, kind) in [
             ("arn:aws:iam::111122223333:root", SubjectKind::Root),
             ("arn:aws:iam::111122223333:user/a/b", SubjectKind::User { id: None }),
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_is_of_the_role_with_its_name_in_its_account() {
+    fn session_matches_role_by_name_and_account() {
         let session = Subject::from_arn("arn:aws:sts::111122223333:assumed-role/app/role").unwrap();
         for (role, is) in [
             ("arn:aws:iam::111122223333:role/app", true),

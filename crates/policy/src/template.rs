@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn stars_are_runs_and_question_marks_are_characters() {
+    fn wildcards_match_runs_and_single_characters() {
         let none = Context::new();
         for (pattern, text, fits) in [
             ("", "", true),
@@ -396,13 +396,13 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_made_to_be_slow_is_not() {
+    fn pathological_pattern_matches_quickly() {
         let pattern = "a*".repeat(2_000) + "b";
         assert!(!matches(&pattern, &"a".repeat(20_000), &Context::new()));
     }
 
     #[test]
-    fn what_a_variable_stands_for_is_literal() {
+    fn substituted_values_are_literal() {
         let mut context = Context::new();
         context.set("aws:username", "a*?");
         context.set("aws:PrincipalTag/Team", "pay");
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn more_variables_than_have_a_place_are_kept_too() {
+    fn variables_spill_beyond_inline_capacity() {
         let mut context = Context::new();
         for key in ["a:1", "a:2", "a:3", "a:4", "a:5", "a:6"] {
             context.set(key, &key[2..]);
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_that_is_none_is_refused_where_there_are_variables() {
+    fn malformed_variables_are_rejected() {
         for bad in ["${", "x${aws:username", "${}", "${ }", "${a:b, c}", "${a:b, 'c}", "${a${b}}", "${a:b 'c'}"] {
             assert!(Template::parse(bad, Version::V2012, Wildcards::Match).is_err(), "{bad}");
             assert!(Template::parse(bad, Version::V2008, Wildcards::Match).is_ok(), "{bad}");
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn in_the_older_version_a_variable_is_text() {
+    fn version_2008_treats_variables_as_text() {
         let template = Template::parse("${*}", Version::V2008, Wildcards::Match).unwrap();
         let context = Context::new();
         assert!(template.test(&context, false, |with| template.matches(with, "${anything}")));

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_iso_8601_or_seconds() {
+    fn parses_iso_8601_and_epoch_seconds() {
         let at = |text: &str| moment(text).map(|moment| moment.to_string());
         for (text, utc) in [
             ("2026-01-01", "2026-01-01T00:00:00Z"),
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ipv4_address_is_one_however_it_is_written() {
+    fn ipv4_mapped_addresses_are_normalized() {
         assert_eq!(address("::ffff:10.1.2.3"), address("10.1.2.3"));
         assert_eq!(network("::ffff:10.0.0.0/104"), network("10.0.0.0/8"));
         assert_eq!(network("10.1.2.3"), network("10.1.2.3/32"));

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_code_survives_the_wire_with_the_status_of_the_table() {
+    fn every_error_code_round_trips() {
         for &code in ErrorCode::ALL {
             let status = to_wire_error(&ApiError::new(code, "what was wrong"), "r-1");
             assert_eq!(status.code() as i32, code.grpc_status() as i32, "{code:?}");
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_the_documented_one() {
+    fn status_mapping_matches_documentation() {
         for (code, status) in [
             (ErrorCode::ResourceNotFound, Code::NotFound),
             (ErrorCode::ResourceExists, Code::AlreadyExists),
@@ -100,21 +100,21 @@ mod tests {
     }
 
     #[test]
-    fn a_code_of_a_newer_server_keeps_its_name() {
+    fn unknown_error_code_keeps_its_name() {
         let details = ErrorDetails::with_error_info("NewException", ERROR_DOMAIN, HashMap::new());
         let read = from_wire_error(&Status::with_error_details(Code::Aborted, "new", details)).unwrap();
         assert_eq!((read.code, read.reason.as_str()), (None, "NewException"));
     }
 
     #[test]
-    fn statuses_of_others_are_not_ours() {
+    fn foreign_status_is_not_an_api_error() {
         assert_eq!(from_wire_error(&Status::unavailable("no route")), None);
         let details = ErrorDetails::with_error_info("ServiceUnavailable", "proxy.example", HashMap::new());
         assert_eq!(from_wire_error(&Status::with_error_details(Code::Unavailable, "", details)), None);
     }
 
     #[test]
-    fn a_long_message_is_cut_between_characters() {
+    fn long_message_truncates_at_char_boundary() {
         let error = ApiError::new(ErrorCode::Validation, "ä€".repeat(limits::GRPC_MESSAGE_BYTES));
         let status = to_wire_error(&error, "r-1");
         assert!(status.message().len() > limits::GRPC_MESSAGE_BYTES - 4);

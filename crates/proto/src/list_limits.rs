@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_counted_in_all_lists_and_inside_them() {
+    fn entries_are_counted_across_nested_lists() {
         assert!(fits(&with_tags(MOST)) && !fits(&with_tags(MOST + 1)));
 
         let values = |count: usize| {
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_text_is_no_list_and_an_answer_may_be_long() {
+    fn long_strings_and_responses_are_not_limited() {
         // Parsed as a message, these bytes would be repeated fields.
         let mut request = CreateSecretRequest::default();
         request.secret_string = Some(String::from_utf8([0x3a, 0x00].repeat(10_000)).unwrap());
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_and_broken_bytes_hide_nothing() {
+    fn groups_and_malformed_bytes_cannot_evade_limit() {
         let many = with_tags(MOST + 1).encode_to_vec();
         let with = |before: &[u8], after: &[u8]| {
             are_within(&CreateSecretRequest::full_name(), &[before, many.as_slice(), after].concat(), MOST)
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn shapes_can_be_found_by_their_names() {
+    fn shapes_are_sorted_by_name() {
         assert!(SHAPES.is_sorted_by_key(|shape| shape.name));
         assert!(
             SHAPES.iter().flat_map(|shape| shape.fields).all(|field| field.inside.is_none_or(|at| at < SHAPES.len()))

@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_survive_the_wire() {
+    fn timestamps_round_trip() {
         for ms in [0, 1, 999, 1_000, 1_727_176_691_830] {
             let time = Timestamp::from_millis(ms);
             assert_eq!(from_wire_time(&to_wire_time(time)), Some(time));

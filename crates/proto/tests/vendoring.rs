@@ -3,7 +3,7 @@
 use std::process::Command;
 
 #[test]
-fn package_contains_every_file_that_the_build_script_compiles() {
+fn package_contains_all_build_inputs() {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["package", "--list", "--allow-dirty", "--offline"]).current_dir(env!("CARGO_MANIFEST_DIR"));
     let output = cargo.output().unwrap();

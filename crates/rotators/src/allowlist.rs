@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_stands_for_whole_names() {
+    fn patterns_match_whole_names() {
         for (pattern, text) in
             [("*", ""), ("*", "a"), ("app", "app"), ("app_*", "app_"), ("*a*b*", "xaybz"), ("a*a", "aa")]
         {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alternate_is_allowed_with_its_user_and_no_way_round() {
+    fn user_allows_alternate_but_not_vice_versa() {
         let reach = granted(&["db"], &[], &["app", "job_*"]).unwrap();
         for user in ["app", "app_clone", "job_1", "job_1_clone"] {
             assert!(reach.may_change(user).is_ok(), "{user}");
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_what_was_granted_is_connected_to() {
+    async fn connects_only_to_allowed_hosts() {
         let by_name = granted(&["LocalHost.", "*.internal"], &[], &["*"]).unwrap();
         assert!(by_name.resolve("localhost", 1).await.is_ok());
         assert!(by_name.allows_name("db.internal") && by_name.allows_name("a.b.INTERNAL."));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn invalid_allowlist_reports_cause() {
         assert!(granted(&[], &[], &["*"]).unwrap_err().to_string().contains("a host or a network"));
         assert!(granted(&["db"], &[], &[]).unwrap_err().to_string().contains("a user"));
         assert_eq!(granted(&["a b"], &[], &["*"]).unwrap_err(), Invalid::Host("a b".to_owned()));

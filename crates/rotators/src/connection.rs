@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_an_address_that_was_allowed_is_called() {
+    async fn connects_only_to_allowed_addresses() {
         let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", server.local_addr().unwrap()).parse().unwrap();
         let tls = Arc::new(Roots::read(None).unwrap().tls(&[]).unwrap());
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_of_another_host_names_neither() {
+    fn name_mismatch_error_omits_host_names() {
         let expected = ServerName::try_from("called.example").unwrap().to_owned();
         let wrong = CertificateError::NotValidForNameContext { expected, presented: vec!["found.example".to_owned()] };
         let error = io::Error::other(rustls::Error::InvalidCertificate(wrong));

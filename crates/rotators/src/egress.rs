@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn this_machine_may_be_called_and_the_credentials_of_a_cloud_not() {
+    async fn allows_loopback_but_not_cloud_metadata() {
         let found =
             ["127.0.0.1:80", "169.254.169.254:80", "[::ffff:169.254.169.254]:80", "[fe80::1]:80", "10.0.0.1:80"];
         let found = found.map(|address| address.parse::<SocketAddr>().unwrap());

@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_no_error_is_a_success() {
+    fn non_error_response_is_success() {
         for good in ["", " \n", "null", "{}", "\"done\"", "{\"statusCode\": 200}", " null\n"] {
             assert_eq!(of(good), Ok(()), "{good}");
         }
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_says_it_in_its_status_or_a_header() {
+    fn status_or_header_signals_failure() {
         assert!(verdict(&answered(StatusCode::NOT_FOUND, "null")).is_err());
         let mut failed = answered(StatusCode::OK, "null");
         failed.headers.insert("X-Amz-Function-Error", "Unhandled".parse().unwrap());

@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_child_gets_what_its_step_needs_and_nothing_else() {
+    async fn child_access_is_limited_to_its_step() {
         for (step, needed) in [
             (Step::CreateSecret, &["value", "random password", "put pending"][..]),
             (Step::SetSecret, &["value", "master", "random password", "must lead"]),

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_may_be_its_own_authority_if_its_certificate_was_given() {
+    fn configured_self_signed_certificate_is_trusted() {
         let (own, other) = (own_certificate(), own_certificate());
         for (given, demand, host, is_good) in [
             (&own, Demand::Host, "db", true),

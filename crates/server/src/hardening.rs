@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_leave_files_to_the_log() {
+    fn connection_limit_reserves_file_descriptors() {
         assert_eq!(connections_within(None), limits::CLIENT_CONNECTIONS);
         assert_eq!(connections_within(Some(u64::MAX)), limits::CLIENT_CONNECTIONS);
         assert_eq!(connections_within(Some(limits::OPEN_FILES as u64)), limits::CLIENT_CONNECTIONS);

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_signal_that_nobody_waits_for_is_found_later() {
+    async fn signal_is_latched_without_waiter() {
         let signals = Signals::listen().unwrap();
         assert!(!signals.have_come().await);
         kill_process(getpid(), Signal::TERM).unwrap();

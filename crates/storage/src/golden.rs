@@ -589,7 +589,7 @@ pub(crate) fn checkpoint_head() -> CheckpointHead {
 }
 
 #[test]
-fn envelopes_are_the_recorded_ones() {
+fn envelopes_match_golden() {
     let golden = golden!("envelope");
     for (name, command) in identity::commands()
         .into_iter()
@@ -606,7 +606,7 @@ fn envelopes_are_the_recorded_ones() {
 }
 
 #[test]
-fn proposals_are_the_recorded_ones() {
+fn proposals_match_golden() {
     let golden = golden!("proposal-request");
     let request =
         Proposal { id: proposal_id(), principal: Principal::System, decided_at: 300, command: create_secret() };
@@ -622,7 +622,7 @@ fn proposals_are_the_recorded_ones() {
 }
 
 #[test]
-fn outcomes_are_the_recorded_ones() {
+fn outcomes_match_golden() {
     let golden = golden!("outcome");
     for (name, outcome) in identity::outcomes()
         .into_iter()
@@ -637,7 +637,7 @@ fn outcomes_are_the_recorded_ones() {
 }
 
 #[test]
-fn records_are_the_recorded_ones() {
+fn records_match_golden() {
     let files = [
         golden!("counters"),
         golden!("cluster"),
@@ -686,7 +686,7 @@ fn records_are_the_recorded_ones() {
 }
 
 #[test]
-fn checkpoint_heads_are_the_recorded_ones() {
+fn checkpoint_heads_match_golden() {
     let golden = golden!("checkpoint-head");
     let first = CheckpointHead { checkpoint: 0, base: 0, records: 0, packed: 0, packs: [0; 32], head: None };
     for (name, head) in [("checkpoint", checkpoint_head()), ("no-checkpoint", first)] {
@@ -696,7 +696,7 @@ fn checkpoint_heads_are_the_recorded_ones() {
 }
 
 #[test]
-fn recorded_log_payloads_open() {
+fn golden_log_payloads_decrypt() {
     let golden = golden!("log-payload");
     let codec = LogCodec::new(barrier());
     let command = Bytes::copy_from_slice(golden.bytes("command"));
@@ -714,7 +714,7 @@ fn pack() -> (RecordKey, Record, Vec<u8>) {
 }
 
 #[test]
-fn recorded_packs_open() {
+fn golden_packs_decrypt() {
     use key_service::SealedKind;
 
     let golden = golden!("pack");
@@ -733,7 +733,7 @@ fn recorded_packs_open() {
 }
 
 #[test]
-fn a_recorded_snapshot_is_received() {
+fn golden_snapshot_loads() {
     let golden = golden!("snapshot");
     let directory = tempfile::tempdir().unwrap();
     let mut receiver = SnapshotReceiver::new(directory.path(), barrier()).unwrap();
@@ -746,7 +746,7 @@ fn a_recorded_snapshot_is_received() {
 }
 
 #[test]
-fn a_recorded_backup_opens_with_the_keyfile_of_its_day() {
+fn golden_backup_loads_with_original_keyfile() {
     let (golden, snapshot) = (golden!("backup"), golden!("snapshot"));
     let begin = || BackupReader::begin(golden.bytes("file")).unwrap();
     let header = begin().header().clone();

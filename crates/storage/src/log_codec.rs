@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sealed_command_opens_to_the_same_envelope() {
+    fn command_round_trips() {
         let (codec, envelope) = (codec(), golden::envelope());
         let payload = codec.seal_command(&envelope);
         assert_eq!(payload[..16], envelope.proposal.id.0);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_very_bytes_open_to_what_is_kept_and_only_while_it_is() {
+    fn cache_matches_only_same_buffer_while_guarded() {
         let (codec, envelope) = (codec(), golden::envelope());
         // The marked envelope differs from the encrypted one, which shows whether a result came from the cache.
         let marked = Envelope { stamped: types::Timestamp::ZERO, ..envelope.clone() };
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_opens_only_under_its_own_proposal() {
+    fn command_is_bound_to_its_proposal() {
         let codec = codec();
         let mut other = codec.seal_command(&golden::envelope()).to_vec();
         other[0] ^= 1;
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_cut_anywhere_is_refused() {
+    fn truncated_payload_is_rejected() {
         let codec = codec();
         let payload = codec.seal_command(&golden::envelope());
         for length in 0..payload.len() {
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn no_name_of_a_command_stands_in_its_payload() {
+    fn payload_leaks_no_names() {
         let envelope = golden::envelope();
         let payload = codec().seal_command(&envelope);
         let canary = b"prod/db";
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_membership_opens_only_at_its_index() {
+    fn membership_is_bound_to_its_index() {
         let codec = codec();
         let payload = codec.seal_membership(7, b"voters");
         assert_eq!(codec.open_membership(7, &payload).unwrap(), b"voters");

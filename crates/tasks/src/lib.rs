@@ -62,13 +62,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn blocking_work_gives_its_result_and_a_panic_is_an_error() {
+    async fn blocking_returns_result_or_panic_error() {
         assert_eq!(blocking(|| "done".to_owned()).await, Ok("done".to_owned()));
         assert_eq!(blocking::<u8, _>(|| panic!("on purpose")).await, Err(Unfinished));
     }
 
     #[tokio::test]
-    async fn work_is_done_although_nobody_waits_for_it() {
+    async fn dropping_handle_does_not_cancel_work() {
         let (of_task, from_task) = oneshot::channel();
         let (of_thread, from_thread) = oneshot::channel();
         drop(spawn(async move { of_task.send(1).unwrap() }));

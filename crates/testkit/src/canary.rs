@@ -217,14 +217,14 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_the_needle_is_clean() {
+    fn file_without_needle_is_clean() {
         assert_eq!(findings(&vec![0; 3 * WINDOW_BYTES + 5]), []);
         assert_eq!(findings(&NEEDLE[1..]), []);
         assert_eq!(findings(b""), []);
     }
 
     #[test]
-    fn the_needle_is_found_raw_and_in_hexadecimal() {
+    fn finds_raw_and_hex() {
         let second = (3 + NEEDLE.len() + 3) as u64;
         assert_eq!(findings(&[b"abc", NEEDLE, b"xyz", NEEDLE].concat()), [(3, Form::Raw), (second, Form::Raw)]);
         let lower = hex::encode(NEEDLE);
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn the_needle_is_found_in_base64_wherever_it_stands() {
+    fn finds_base64_at_any_alignment() {
         for before in 0..9 {
             for after in 0..4 {
                 let whole = [vec![b'<'; before], NEEDLE.to_vec(), vec![b'>'; after]].concat();
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn the_needle_is_found_in_utf_16() {
+    fn finds_utf_16() {
         let canary = Canary::new([("name", "a/name/that/is/long")]).unwrap();
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("text");
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn the_needle_is_found_across_windows_once() {
+    fn match_across_windows_is_reported_once() {
         for back in 0..=NEEDLE.len() {
             let mut content = vec![0; WINDOW_BYTES - back];
             content.extend_from_slice(NEEDLE);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_file_is_searched_too() {
+    fn file_names_are_searched() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("x-payroll-password-x"), b"").unwrap();
         let scan = Canary::new([("name", "payroll-password")]).unwrap().scan([dir.path()]).unwrap();
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_needle_that_chance_could_write_is_refused() {
+    fn short_needle_is_rejected() {
         assert!(Canary::new([("value", "hunter2")]).is_err());
     }
 }

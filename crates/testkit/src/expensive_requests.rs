@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_costly_is_within_the_limits() {
+    fn costly_inputs_are_within_limits() {
         let secret = secret("s");
         assert!(secret["Description"].as_str().unwrap().len() <= limits::DESCRIPTION_CHARS);
         let tags = secret["Tags"].as_array().unwrap();

@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_gives_the_same_faults_again_and_every_kind_of_them() {
+    fn plans_are_deterministic_and_cover_all_kinds() {
         let draw = |seed| Plan::draw(&mut Rng::with_seed(seed), 9);
         assert_eq!(draw(1), draw(1));
         assert_ne!(draw(1), draw(2));

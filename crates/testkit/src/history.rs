@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_completed_is_unknown_and_order_is_that_of_the_clients() {
+    fn history_keeps_order_and_marks_incomplete_unknown() {
         let recorder = Recorder::default();
         let first = recorder.invoke("a", "k", Request::Put("1".into()));
         drop(recorder.invoke("b", "k", Request::Get));

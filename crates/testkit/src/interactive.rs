@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn each_line_has_its_answer() {
+    fn each_request_gets_a_response() {
         let mut echo = shell("while read -r line; do echo \"[$line]\"; done");
         for number in 0..3 {
             assert_eq!(echo.ask(&json!({"number": number})).unwrap(), json!([{"number": number}]));
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_ended_or_babbles_is_told_so() {
+    fn exit_and_invalid_json_are_reported() {
         let ended = shell("read -r line; exit 3").ask(&json!(1)).unwrap_err().to_string();
         assert!(ended.contains("without an answer"), "{ended}");
         let babbled = shell("read -r line; echo hello").ask(&json!(1)).unwrap_err().to_string();

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn promises_kept_are_counted() {
+    fn valid_state_passes_and_is_counted() {
         let counts = oracle().check(&seen(&[("1", "a"), ("2", "b")], "2")).unwrap();
         assert_eq!(counts, Counts { acknowledged: 2, refused: 1, unknown: 1, unknown_applied: 0 });
         let counts = oracle().check(&seen(&[("1", "a"), ("2", "b"), ("4", "d")], "4")).unwrap();
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn every_broken_promise_is_seen() {
+    fn every_violation_is_detected() {
         let broken = [
             seen(&[("2", "b")], "2"),
             seen(&[("1", "a"), ("2", "x")], "2"),
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn of_writes_at_the_same_time_either_may_be_last() {
+    fn either_concurrent_write_may_win() {
         let mut oracle = Oracle::default();
         oracle.sent("s", "1", "a", 0);
         oracle.sent("s", "2", "b", 1);
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_retry_settles_nothing_and_an_acknowledgement_stands() {
+    fn rejected_retry_never_overrides_earlier_outcome() {
         let mut oracle = Oracle::default();
         oracle.sent("s", "1", "a", 0);
         oracle.unknown("s", "1");

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_servers_own_word_is_a_refusal() {
+    fn only_server_errors_are_definite_rejections() {
         let refused = judge(&ours(Code::NotFound, "ResourceNotFoundException"));
         assert!(matches!(refused, Fate::Refused(r) if r.code == "ResourceNotFoundException" && r.message == "text"));
         assert!(matches!(judge(&ours(Code::Unavailable, "ServiceUnavailable")), Fate::Refused(_)));

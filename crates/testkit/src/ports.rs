@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_port_is_given_twice_or_while_it_is_taken() {
+    fn ports_are_unique_and_free() {
         let taken = free_port().unwrap();
         let _listener = TcpListener::bind((Ipv4Addr::LOCALHOST, taken)).unwrap();
         let mut given = BTreeSet::from([taken]);

@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_sees_only_what_it_is_given() {
+    fn process_gets_only_given_environment() {
         let program = Program::new("/bin/sh", Path::new("/nonexistent"));
         let shown = program.envs([("GIVEN", "yes")]).args(["-c", "cat; env"]).stdin("input\n").run().unwrap();
         let text = shown.success().unwrap();
@@ -240,14 +240,14 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_shows_both_outputs() {
+    fn failure_includes_stdout_and_stderr() {
         let program = Program::new("/bin/sh", Path::new("/")).args(["-c", "echo out; echo err >&2; exit 3"]);
         let error = program.run().unwrap().success().unwrap_err().to_string();
         assert!(error.contains("Some(3)") && error.contains("out") && error.contains("err"), "{error}");
     }
 
     #[test]
-    fn a_stopped_process_stands_still_until_it_goes_on() {
+    fn paused_process_is_stopped_until_resumed() {
         let mut child = Command::new("/bin/sh").args(["-c", "read line"]).stdin(Stdio::piped()).spawn().unwrap();
         let pid = child.id();
         // The command line appears in `/proc` shortly after the process starts.
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_has_read_is_counted() {
+    fn unread_socket_bytes_are_counted() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let mut sender = TcpStream::connect(("127.0.0.1", port)).unwrap();
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zombie_is_not_alive() {
+    fn zombie_is_not_alive() {
         let mut child = Command::new("/bin/sh").args(["-c", "read line"]).stdin(Stdio::piped()).spawn().unwrap();
         assert!(is_alive(child.id()) && cpu_ticks(child.id()).is_ok());
         assert!(!belongs_to(child.id(), Path::new("/some/where")));

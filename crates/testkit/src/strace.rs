@@ -156,7 +156,7 @@ mod tests {
 ";
 
     #[test]
-    fn calls_are_read_in_the_order_of_their_ends() {
+    fn calls_are_ordered_by_return_time() {
         let calls = calls(OUTPUT).unwrap();
         let seen: Vec<_> = calls.iter().map(|call| (call.name.as_str(), call.result, call.began, call.ended)).collect();
         let expected = [

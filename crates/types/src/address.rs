@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_clouds_and_crowds_are_nobody() {
+    fn link_local_metadata_and_multicast_are_forbidden() {
         for nobody in [
             "169.254.169.254",
             "::ffff:169.254.169.254",

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_consistency_is_read_as_it_is_written() {
+    fn consistency_round_trips() {
         for (text, consistency) in [
             ("linearizable", Consistency::Linearizable),
             ("lease", Consistency::Lease),
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_unknown() {
+    fn invalid_consistency_is_rejected() {
         for text in [
             "",
             " stale",

@@ -18,7 +18,7 @@ fn cell(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn texts_stay_texts() {
+    fn formulas_and_separators_are_escaped() {
         let row = super::row(["plain", "0.4", "=1+1", " @x", "a,\"b\"", ""]);
         assert_eq!(row, "plain,0.4,'=1+1,' @x,\"a,\"\"b\"\"\",\r\n");
     }

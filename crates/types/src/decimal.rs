@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_is_written_as_it_was_read() {
+    fn decimal_round_trips() {
         for text in ["0", "100", "-12.5", "0.000000000001", "99999999999999999999.999999999999"] {
             assert_eq!(Decimal::parse(text).unwrap().to_string(), text);
         }
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_and_larger_numbers_are_none() {
+    fn invalid_or_oversized_input_is_rejected() {
         for text in ["", "-", "1.", ".5", "1e3", "NaN", "+1", "100000000000000000000"] {
             assert_eq!(Decimal::parse(text), None, "{text}");
         }

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slips_are_counted() {
+    fn edit_distance_counts_typos() {
         for (typed, meant, count) in [
             ("info", "info", 0),
             ("inof", "info", 1),

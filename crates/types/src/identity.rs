@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_has_the_form_of_aws_and_says_what_it_is_of() {
+    fn unique_id_has_aws_format_and_kind() {
         for kind in IdentityKind::ALL {
             let id = UniqueId::new(kind, *b"\x00\x1f\x20\xffabcdefghijklm");
             assert_eq!((id.kind(), id.as_str().len()), (kind, 21));
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn names_keep_their_case_and_know_what_they_may_not_share() {
+    fn names_preserve_case_and_fold_for_uniqueness() {
         let name = UserName::parse("Anna.Meier+ops@example").unwrap();
         assert_eq!(name.as_str(), "Anna.Meier+ops@example");
         assert_eq!(&*name.folded(), "anna.meier+ops@example");
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_stands_between_slashes() {
+    fn path_starts_and_ends_with_slash() {
         let long = format!("/{}/", "a".repeat(511));
         for text in ["/", "/a/", "/division/team/"] {
             assert_eq!(IamPath::parse(text).unwrap().as_str(), text);

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn months_begin_where_the_calendar_has_them() {
+    fn month_boundaries_match_calendar() {
         let month = |text| Month::parse(text).unwrap();
         assert_eq!(month("1970-01").start().as_millis(), 0);
         assert_eq!(month("2026-12").start().as_millis(), 1_796_083_200_000);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_and_the_last_moment_of_each_month_are_in_it() {
+    fn month_contains_its_first_and_last_instant() {
         for month in (0..3_000).map(Month) {
             assert_eq!(Month::of(month.start()), month);
             assert_eq!(Month::of(Timestamp::from_millis(month.next().start().as_millis() - 1)), month);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_no_months() {
+    fn malformed_months_are_rejected() {
         for text in ["", "2026", "2026-1", "2026-13", "2026-00", "1969-12", "2026-+1", "2026-11-01"] {
             assert_eq!(Month::parse(text), None, "{text}");
         }

@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn arns_are_read_as_aws_recorded_them() {
+    fn arn_parsing_matches_aws_recordings() {
         let ns = namespace();
         let name = |n: &str| SecretId::Name(SecretName::parse(n).unwrap());
         assert_eq!(SecretId::parse("a/b", &ns).unwrap(), name("a/b"));
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn accounts_keep_their_leading_zeros() {
+    fn account_ids_keep_leading_zeros() {
         let account: AccountId = "000000000042".parse().unwrap();
         assert_eq!(account.to_string(), "000000000042");
         assert!("42".parse::<AccountId>().is_err());
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn debug_does_not_name_names() {
+    fn debug_redacts_names() {
         let name = SecretName::parse("prod/db").unwrap();
         assert_eq!(format!("{name:?}"), "SecretName(7 chars)");
     }

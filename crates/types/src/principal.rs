@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn arns_have_the_form_of_aws() {
+    fn arns_match_aws_format() {
         let session = session(1, "web-1");
         assert_eq!(session.role_arn(), "arn:aws:iam::123456789012:role/team/reader");
         let arn = Principal::Session(Arc::new(session)).arn();
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_namesake_is_another_and_a_renamed_one_the_same() {
+    fn principals_compare_by_id() {
         assert_eq!(user(1, "anna"), user(1, "bert"));
         assert_ne!(user(1, "anna"), user(2, "anna"));
         assert_eq!(session(1, "web-1"), session(1, "web-1"));
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn debug_does_not_name_names() {
+    fn debug_redacts_names() {
         let shown = format!("{:?}", Principal::User(Arc::new(user(0, "anna"))));
         assert_eq!(shown, "User(AIDAAAAAAAAAAAAAAAAAA)");
     }

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modes_are_found_by_their_names_and_each_demands_more_than_the_one_before() {
+    fn modes_are_ordered_and_parse_by_name() {
         assert!(TlsMode::ALL.is_sorted());
         for mode in TlsMode::ALL {
             assert_eq!(TlsMode::named(mode.name()), Some(mode));

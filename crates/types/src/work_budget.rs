@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_turn_ends_by_steps_and_a_spent_budget_ends_every_turn() {
+    fn turns_end_by_step_count_or_exhaustion() {
         let steps = Steps::new(2 * limits::STEPS_PER_TURN + 1);
         steps.take(limits::STEPS_PER_TURN - 1);
         assert!(!steps.end_turn());

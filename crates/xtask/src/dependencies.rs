@@ -111,7 +111,7 @@ fn named(package: &Package) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn every_arrow_between_our_crates_is_in_the_table() {
+fn crate_dependencies_are_allowed() {
     let metadata = metadata();
     let ours: BTreeSet<&str> = metadata.packages.iter().map(|package| package.name.as_str()).collect();
     let mut wrong = Vec::new();
@@ -134,7 +134,7 @@ fn every_arrow_between_our_crates_is_in_the_table() {
 }
 
 #[test]
-fn confined_libraries_are_named_only_where_they_may_be() {
+fn confined_libraries_stay_in_their_crates() {
     let mut wrong = Vec::new();
     for package in &metadata().packages {
         for (library, may_name) in CONFINED {
@@ -148,7 +148,7 @@ fn confined_libraries_are_named_only_where_they_may_be() {
 }
 
 #[test]
-fn every_crate_is_called_like_its_folder() {
+fn crate_names_match_directories() {
     for package in &metadata().packages {
         let folder = package.manifest_path.parent().unwrap().file_name().unwrap();
         assert_eq!(package.name.as_str(), folder, "{}", package.manifest_path);

@@ -24,7 +24,7 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
-fn files_named_on_the_map_of_the_code_exist() {
+fn code_map_paths_exist() {
     let map = read("crates/README.md");
     let paths = paths(&map);
     assert!(paths.len() > 50, "the paths were not found: {paths:?}");
@@ -33,7 +33,7 @@ fn files_named_on_the_map_of_the_code_exist() {
 }
 
 #[test]
-fn links_between_pages_lead_to_files_and_headings() {
+fn documentation_links_resolve() {
     let mut wrong = Vec::new();
     for page in pages(Path::new("")).unwrap() {
         for (target, heading) in links(&page).unwrap() {

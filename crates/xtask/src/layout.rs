@@ -27,7 +27,7 @@ fn files(directory: &Path, found: &mut Vec<PathBuf>) {
 /// Tests enable the `all-clients` feature of `proto` for all crates, so otherwise only a release build would catch
 /// this.
 #[test]
-fn the_product_uses_no_generated_client_that_only_tests_have() {
+fn product_uses_no_test_only_clients() {
     let packages = "keys|identity|rotations|audit|monitoring|topics|logs|console";
     let mut found = Vec::new();
     files(&root().join("crates"), &mut found);
@@ -43,7 +43,7 @@ fn the_product_uses_no_generated_client_that_only_tests_have() {
 }
 
 #[test]
-fn the_top_level_holds_what_was_agreed() {
+fn top_level_has_only_allowed_entries() {
     let agreed = ["Cargo.toml", "Cargo.lock", "LICENSE", "README.md", "crates", "deploy", "proto", "target", "tests"];
     for entry in fs::read_dir(root()).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();

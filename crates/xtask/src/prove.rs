@@ -16,7 +16,7 @@ const WITHOUT_BARRIER: &str = "unsafe-without-read-barrier";
 const BEFORE_SYNC: &str = "unsafe-acknowledge-before-sync";
 
 /// The name of the linearizability test in the `tests` package.
-const LINEARIZABILITY_TEST: &str = "every_secret_is_one_copy_while_nodes_die_pause_and_are_cut_off";
+const LINEARIZABILITY_TEST: &str = "secrets_are_linearizable_under_faults";
 /// The output that distinguishes a linearizability violation from other test failures.
 const VIOLATION: &str = "NOT LINEARIZABLE";
 /// The test runs two seeds per unit of scale, and stops at the first violation.

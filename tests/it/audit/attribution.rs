@@ -81,7 +81,7 @@ async fn call(channel: &mut Channel, method: &MethodDescriptor) {
 /// pipeline passes its input to the audit record.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_refused_change_names_its_resource_and_caller() {
+async fn denied_changes_record_resource_and_caller() {
     let (cluster, uri) = (Cluster::start(1).unwrap(), "spiffe://example/powerless");
     cluster.signed(1).unwrap().iam("CreateUser", &[("UserName", "powerless")]).await.unwrap();
     let binding = BindCertificateRequest {
@@ -112,7 +112,7 @@ async fn every_refused_change_names_its_resource_and_caller() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_show_the_role_of_a_session_and_say_when_they_stop() {
+async fn commands_show_session_role_and_truncation() {
     let cluster = Cluster::start(1).unwrap();
     let root = cluster.signed(1).unwrap();
     cluster.conclave(["secret", "create", "db"]).stdin("value").run().unwrap().success().unwrap();
@@ -153,7 +153,7 @@ async fn commands_show_the_role_of_a_session_and_say_when_they_stop() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn secret_access_counts_reads_of_replicas() {
+fn secret_access_counts_replica_reads() {
     let cluster = Cluster::start(1).unwrap();
     cluster.conclave(["secret", "create", "db"]).stdin("value").run().unwrap().success().unwrap();
     json_of(&cluster, &["secret", "replicate", "db", "us-west-2"]);
@@ -168,7 +168,7 @@ fn secret_access_counts_reads_of_replicas() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn password_in_a_rejected_url_reaches_no_error_or_record() {
+fn rejected_url_password_never_leaks() {
     let cluster = Cluster::start(1).unwrap();
     for (to, endpoint) in
         [("s3://b/p", "http://ann:hunter2@127.0.0.1:1"), ("s3://ann:hunter2@b/p", "http://127.0.0.1:1")]

@@ -137,7 +137,7 @@ impl Senders {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_request_is_counted_however_it_ends() {
+async fn every_request_outcome_is_recorded() {
     let requests = scaled(REQUESTS);
     let cluster = Cluster::start(1).unwrap();
     let node = cluster.ids().unwrap()[0];
@@ -172,7 +172,7 @@ async fn every_request_is_counted_however_it_ends() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_value_that_was_given_is_recorded_though_its_node_is_killed() {
+async fn every_value_served_is_recorded_despite_crashes() {
     let cluster = Cluster::start(3).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let [victim, other] = cluster.ids().unwrap().into_iter().filter(|id| *id != leader).collect::<Vec<_>>()[..] else {
@@ -205,7 +205,7 @@ async fn every_value_that_was_given_is_recorded_though_its_node_is_killed() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_machine_records_the_reads_that_a_killed_leader_or_follower_has_not_written() {
+async fn two_machine_records_survive_node_crash() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_AUDIT_DURABLE", "two-machines")]).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
@@ -305,7 +305,7 @@ fn copy_files(from: &Path, to: &Path) -> Result<()> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_space_for_its_records_gives_no_value_and_says_why() {
+async fn a_node_without_space_for_records_rejects_reads() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let victim = cluster.ids().unwrap().into_iter().find(|id| *id != leader).unwrap();
@@ -347,7 +347,7 @@ async fn a_node_without_space_for_its_records_gives_no_value_and_says_why() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_record_of_a_read_is_synced_before_the_value_is_given() {
+async fn the_record_is_synced_before_the_response() {
     // Use a single node, so that it writes no audit records for peers.
     let cluster = Cluster::start(1).unwrap();
     let node = cluster.nodes().unwrap().remove(0);

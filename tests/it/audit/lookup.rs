@@ -32,7 +32,7 @@ fn looked_up(cli: &AwsCli, attribute: &str) -> (Vec<String>, Vec<Value>) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn unmodified_clients_find_who_has_read_a_secret() {
+fn unmodified_clients_find_secret_readers() {
     let cluster = Cluster::start(1).unwrap();
     cluster.conclave(["secret", "create", "prod/db"]).stdin("hunter2").run().unwrap().success().unwrap();
     let get = ["secretsmanager", "get-secret-value", "--secret-id", "prod/db"];
@@ -76,7 +76,7 @@ fn unmodified_clients_find_who_has_read_a_secret() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn aws_cli_2_finds_who_has_read_a_secret() {
+fn aws_cli_2_finds_secret_readers() {
     let cluster = Cluster::start(1).unwrap();
     cluster.conclave(["secret", "create", "prod/db"]).stdin("hunter2").run().unwrap().success().unwrap();
     let aws = |arguments: &[&str]| done(cluster.program(cluster.provision().aws_cli().unwrap()).args(arguments));
@@ -96,7 +96,7 @@ fn aws_cli_2_finds_who_has_read_a_secret() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn events_are_followed_as_they_happen_each_once() {
+fn tail_streams_each_event_once() {
     let cluster = Cluster::start(1).unwrap();
     let create = |name: &str| cluster.conclave(["secret", "create", name]).stdin("v").run().unwrap().success().unwrap();
     create("first");
@@ -115,7 +115,7 @@ fn events_are_followed_as_they_happen_each_once() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn no_secret_of_any_service_stands_in_an_event() {
+fn no_secret_appears_in_audit_events() {
     let cluster = Cluster::start(1).unwrap();
     let value = format!("canary-{}", Uuid::new_v4().simple());
     let mut secrets = vec![value.clone()];

@@ -57,7 +57,7 @@ fn known_gaps(node: &Restored<'_>) -> Option<Vec<Vec<Value>>> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restore_keeps_earlier_readers_and_reports_exactly_the_gap() {
+async fn restore_keeps_trail_and_reports_exact_gap() {
     let (cluster, place) = (Cluster::start(3).unwrap(), TempDir::new().unwrap());
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
@@ -107,7 +107,7 @@ async fn restore_keeps_earlier_readers_and_reports_exactly_the_gap() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trail_is_restored_from_a_bucket_and_its_loss_is_never_silent() {
+async fn trail_restores_from_bucket_or_reports_loss() {
     let (mut cluster, store) = (Cluster::start(1).unwrap(), StoreServer::start().await.unwrap());
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     cluster.conclave(["secret", "create", "ops/s3"]).stdin(store.credentials()).run().unwrap().success().unwrap();

@@ -11,7 +11,7 @@ const RECORDS_PER_SECOND: usize = 50 + 2;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn invented_keys_are_summarized_and_counted_exactly() {
+async fn unknown_keys_are_summarized_with_exact_counts() {
     let cluster = Cluster::start(1).unwrap();
     let root = cluster.signed(1).unwrap();
     let mut connection = root.connect().await.unwrap();

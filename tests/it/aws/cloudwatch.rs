@@ -97,7 +97,7 @@ fn commands_of(heading: &str) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn clients_of_aws_drive_metrics_alarms_topics_and_logs() {
+fn clients_drive_metrics_alarms_topics_and_logs() {
     let receivers = Receivers::start();
     let mut cluster = receivers.cluster(1);
     let story = cluster.python(&[&script("python/alarms.py"), &receivers.webhook(), CANARY]).unwrap();
@@ -151,7 +151,7 @@ fn clients_of_aws_drive_metrics_alarms_topics_and_logs() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_commands_of_the_page_lead_to_an_e_mail_and_to_a_webhook() {
+fn the_commands_in_the_manual_deliver_notifications() {
     let receivers = Receivers::start();
     let cluster = receivers.cluster(1);
     let recipe = commands_of("Alarm on audit events")
@@ -191,7 +191,7 @@ fn the_commands_of_the_page_lead_to_an_e_mail_and_to_a_webhook() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_receiver_that_the_operator_has_not_allowed_gets_no_packet() {
+fn disallowed_receiver_is_never_contacted() {
     let receivers = Receivers::start();
     // The host name is allowed, but resolves to a loopback address.
     let cluster = Cluster::start_with(1, &[("CONCLAVE_NOTIFY_ALLOW_HOSTS", "['localhost']")]).unwrap();
@@ -213,7 +213,7 @@ fn a_receiver_that_the_operator_has_not_allowed_gets_no_packet() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_change_is_told_under_one_id_while_leaders_die() {
+async fn notification_ids_survive_leader_crashes() {
     let receivers = Receivers::start();
     let cluster = receivers.cluster(3);
     let setup = format!(

@@ -24,7 +24,7 @@ fn refused(cli: &AwsCli, arguments: &[&str]) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_aws_cli_makes_a_user_whose_keys_read_what_a_policy_allows() {
+fn the_aws_cli_manages_users_and_policies() {
     let cluster = Cluster::start(3).unwrap();
     let secret = ["secretsmanager", "create-secret", "--name", "billing", "--secret-string", "hunter2"];
     let cli = AwsCli::start(&cluster).unwrap();
@@ -92,7 +92,7 @@ fn text(value: &Value) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn boto3_works_on_every_kind_of_identity() {
+fn boto3_manages_every_identity_kind() {
     let cluster = Cluster::start(1).unwrap();
     let script = source_root().join("tests/clients/python/iam.py").display().to_string();
     let printed = cluster.python(&[&script]).unwrap().run().unwrap().success().unwrap();
@@ -101,7 +101,7 @@ fn boto3_works_on_every_kind_of_identity() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_cli_of_our_own_does_the_same() {
+fn conclave_cli_manages_identities() {
     let cluster = Cluster::start(1).unwrap();
     let iam = |arguments: &[&str]| {
         let program = cluster.conclave([&["--output", "json", "iam"], arguments].concat());
@@ -140,7 +140,7 @@ fn the_cli_of_our_own_does_the_same() {
 /// Covers the lifecycle of a service's client certificate, from issuance to revocation.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_certificate_bound_to_a_role_may_do_what_the_role_may_and_an_unbound_one_nothing() {
+fn certificate_gets_only_its_bound_role() {
     const TRUST: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"*"},
         "Action":"sts:AssumeRole"}}"#;
     const URI: &str = "spiffe://corp/billing";
@@ -209,7 +209,7 @@ fn told(log: &Path) -> Vec<String> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_log_has_one_line_for_each_change_of_who_administers_and_none_for_others() {
+fn only_administrator_changes_are_logged() {
     const ADMIN: &str = "arn:aws:iam::aws:policy/AdministratorAccess";
     const URI: &str = "spiffe://corp/billing";
     const ALL: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"conclave:*","Resource":"*"}}"#;

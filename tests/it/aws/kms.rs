@@ -139,7 +139,7 @@ fn between(reads: &[Read], from: Instant, until: Instant, must: Option<&str>) ->
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disabled_key_opens_nothing_on_any_node_from_its_acknowledgement_on() {
+async fn disabling_a_key_takes_effect_everywhere_immediately() {
     const SECRET: &str = "keyed";
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
@@ -180,7 +180,7 @@ async fn a_disabled_key_opens_nothing_on_any_node_from_its_acknowledgement_on() 
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_endpoint_serves_both_services_and_takes_no_signature_for_the_other() {
+async fn shared_endpoint_rejects_cross_service_signatures() {
     let cluster = Cluster::start(1).unwrap();
     let secrets = cluster.signed(cluster.ids().unwrap()[0]).unwrap();
     let kms = secrets.kms();
@@ -218,7 +218,7 @@ async fn one_endpoint_serves_both_services_and_takes_no_signature_for_the_other(
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dry_runs_of_grants_tell_and_change_nothing() {
+async fn grant_dry_runs_change_nothing() {
     let cluster = Cluster::start(1).unwrap();
     let kms = cluster.signed(cluster.ids().unwrap()[0]).unwrap().kms();
     let key = ok(&kms, "CreateKey", json!({})).await["KeyMetadata"].clone();
@@ -246,7 +246,7 @@ async fn dry_runs_of_grants_tell_and_change_nothing() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_rust_client_and_the_command_use_keys_over_grpc() {
+async fn rust_client_and_cli_use_keys() {
     let cluster = Cluster::start(3).unwrap();
     let client: Client = cluster.client().unwrap();
     let keys = client.keys();

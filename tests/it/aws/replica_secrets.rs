@@ -27,7 +27,7 @@ async fn value(node: &SignedClient, id: &str) -> Value {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_shows_its_primary_at_every_node_and_lives_on_without_it() {
+async fn replica_tracks_and_outlives_its_primary() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let east: Vec<_> = ids.iter().map(|id| cluster.signed(*id).unwrap()).collect();

@@ -57,7 +57,7 @@ async fn create(node: &SignedClient, name: &str) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_policy_is_the_same_at_every_node_and_after_every_death_and_nowhere_in_the_clear() {
+async fn policies_are_replicated_durable_and_encrypted() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let nodes: Vec<SignedClient> = ids.iter().map(|id| cluster.signed(*id).unwrap()).collect();
@@ -140,7 +140,7 @@ async fn a_policy_is_the_same_at_every_node_and_after_every_death_and_nowhere_in
 /// boto3 maps the errors to exception classes that it generates from the model.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn boto3_puts_reads_validates_and_deletes_policies() {
+fn boto3_manages_resource_policies() {
     let cluster = Cluster::start(1).unwrap();
     let program = r#"
 import boto3, json

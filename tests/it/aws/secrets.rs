@@ -24,7 +24,7 @@ fn token() -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_fronts_answer_as_aws_does() {
+async fn both_apis_match_aws_behavior() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     // Each API uses a different node, which may be the leader or a follower.

@@ -12,7 +12,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_that_is_not_signed_as_it_should_be_gets_awss_own_code() {
+async fn bad_signatures_get_aws_error_codes() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let first = cluster.signed(ids[0]).unwrap();

@@ -37,7 +37,7 @@ fn script(name: &str) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_code_is_good_once_on_all_nodes_and_boto3_asks_for_it() {
+fn mfa_code_is_single_use_across_nodes() {
     let cluster = Cluster::start(3).unwrap();
     let mut arguments = vec![script("sessions.py")];
     arguments.extend(cluster.nodes().unwrap().iter().map(|node| format!("https://{}", node.client_addr)));
@@ -55,7 +55,7 @@ fn a_code_is_good_once_on_all_nodes_and_boto3_asks_for_it() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sessions_of_every_kind_begin_anywhere_and_end_everywhere() {
+async fn sessions_are_valid_and_revocable_everywhere() {
     let cluster = Cluster::start(3).unwrap();
     cluster.client().unwrap().create_secret(CreateSecret::new("db").secret_string("v")).await.unwrap();
     let (account, user) = user(&cluster).await;

@@ -20,7 +20,7 @@ fn sign(key: &Ed25519KeyPair, claims: &Value) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn command_line_checks_trust_and_honors_session_claims() {
+fn cli_checks_trust_and_session_claims() {
     let cluster = Cluster::start(1).unwrap();
     let run = |arguments: &[&str]| cluster.conclave(arguments).args(["--output", "json"]).run().unwrap();
     let json_of = |arguments: &[&str]| serde_json::from_str::<Value>(&run(arguments).success().unwrap()).unwrap();

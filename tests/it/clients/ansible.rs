@@ -5,7 +5,7 @@ use testkit::provision::source_root;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn modules_make_change_and_delete_roles_users_keys_and_secrets() {
+fn modules_manage_roles_users_keys_and_secrets() {
     let cluster = Cluster::start(1).unwrap();
     let home = tempfile::tempdir().unwrap();
     let playbook = cluster.provision().python().unwrap().with_file_name("ansible-playbook");

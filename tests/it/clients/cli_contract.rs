@@ -43,7 +43,7 @@ async fn dev_keeps_its_contract() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn dev_takes_what_suites_for_emulators_give_it() {
+fn dev_accepts_emulator_style_options() {
     let dir = tempfile::tempdir().unwrap();
     let base = testkit::free_ports(2).unwrap();
     let arguments = ["--nodes", "1", "--base-port", &base.to_string(), "--access-key-id", "test1"];
@@ -71,7 +71,7 @@ fn dev_takes_what_suites_for_emulators_give_it() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn commands_end_with_ok_refused_or_usage() {
+fn commands_use_documented_exit_codes() {
     let cluster = Cluster::start(1).unwrap();
     let run = |arguments: &[&str], stdin: &str| cluster.conclave(arguments).stdin(stdin).run().unwrap();
 

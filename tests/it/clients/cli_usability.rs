@@ -37,7 +37,7 @@ fn user(cluster: &Cluster, name: &str) -> [String; 2] {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn an_access_key_is_enough_and_is_remembered_without_its_secret() {
+fn login_saves_access_key_without_its_secret() {
     let cluster = Cluster::start(3).unwrap();
     cluster.conclave(["secret", "create", "prod/db"]).stdin("hunter2").run().unwrap().success().unwrap();
     let [id, secret] = user(&cluster, "billing");
@@ -72,7 +72,7 @@ fn an_access_key_is_enough_and_is_remembered_without_its_secret() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn errors_name_what_is_near_and_scripts_can_tell_them_apart() {
+fn errors_have_suggestions_and_distinct_codes() {
     let cluster = Cluster::start(1).unwrap();
     let value = r#"{"password":"hunter2","port":5432}"#;
     cluster.conclave(["secret", "create", "prod/db"]).stdin(value).run().unwrap().success().unwrap();

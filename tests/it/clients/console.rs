@@ -50,32 +50,32 @@ fn in_browser(mut cluster: Cluster, script: &str, arguments: &[&str]) -> Value {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn browser_stores_by_mouse_by_keyboard_and_without_the_script() {
+fn browser_wizard_supports_mouse_keyboard_and_noscript() {
     in_browser(Cluster::start(1).unwrap(), "wizard.cjs", &[]);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn browser_has_a_value_only_while_it_is_shown_and_overwrites_no_edit() {
+fn browser_hides_values_and_detects_edit_conflicts() {
     in_browser(Cluster::start(1).unwrap(), "values.cjs", &[]);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn browser_keeps_texts_as_texts_and_other_sites_out() {
+fn browser_blocks_xss_and_cross_site_requests() {
     assert_eq!(in_browser(Cluster::start(1).unwrap(), "guards.cjs", &[])["texts"], 50);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn browser_lists_who_can_read_and_has_one_session_on_all_nodes() {
+fn browser_lists_readers_and_shares_sessions() {
     let every = EVERY.div_ceil(scale().into());
     in_browser(Cluster::start(3).unwrap(), "access.cjs", &[&every.to_string()]);
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn browser_finds_every_page_accessible() {
+fn browser_pages_are_accessible() {
     in_browser(Cluster::start(1).unwrap(), "pages.cjs", &[]);
 }
 
@@ -104,7 +104,7 @@ fn browser_pages_through_many_secrets() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn of_writes_that_expect_one_version_one_is_stored() {
+fn only_one_conditional_write_wins() {
     let cluster = Cluster::start(3).unwrap();
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = cluster.client().unwrap();
@@ -141,7 +141,7 @@ fn of_writes_that_expect_one_version_one_is_stored() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn versions_are_listed_compared_and_rolled_back_by_their_numbers() {
+fn versions_list_diff_and_roll_back() {
     let cluster = Cluster::start(1).unwrap();
     let run = |line: &str| cluster.conclave(line.split(' ')).run().unwrap();
     let write =

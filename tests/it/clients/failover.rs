@@ -5,7 +5,7 @@ use testkit::Cluster;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_service_does_not_notice_that_a_node_is_gone() {
+async fn client_fails_over_transparently() {
     let cluster = Cluster::start(3).unwrap();
     let client = cluster.client().unwrap();
     let first = CreateSecret::new("failover").value(SecretValue::string("0"));

@@ -12,7 +12,7 @@ const SECRET: &str = "my-twitter-api-key";
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn every_client_reads_and_rewrites_one_secret_through_every_node() {
+fn all_clients_interoperate_on_every_node() {
     let cluster = Cluster::start(3).unwrap();
 
     // The AWS CLI creates the secret, and a user program that is unaware of Conclave reads it.

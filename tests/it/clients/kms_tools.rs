@@ -9,7 +9,7 @@ use testkit::{Cluster, tool};
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn sops_decrypts_after_rotation_and_not_with_a_disabled_key() {
+fn sops_survives_rotation_and_honors_disabled_keys() {
     const PLAINTEXT: &str = "password: correct horse\n";
     let cluster = Cluster::start(1).unwrap();
     let directory = tempfile::tempdir().unwrap();
@@ -36,7 +36,7 @@ fn sops_decrypts_after_rotation_and_not_with_a_disabled_key() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mongodb_encrypts_a_field_and_rewraps_its_data_key() {
+async fn mongodb_encrypts_fields_and_rewraps_keys() {
     let cluster = Cluster::start(1).unwrap();
     let server = DatabaseServer::start(Software::MongoDb).await.unwrap();
     let settings = server.secret(MASTER, MASTER_PASSWORD);

@@ -108,7 +108,7 @@ impl<'a> Terraform<'a> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_plan_is_applied_changed_and_destroyed() {
+async fn plan_applies_updates_and_destroys() {
     let cluster = Cluster::start_with(3, &RECEIVERS).unwrap();
     let ids = cluster.ids().unwrap();
     let here = cluster.signed(ids[1]).unwrap();

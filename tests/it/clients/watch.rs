@@ -192,7 +192,7 @@ impl Drop for Printing {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_command_prints_each_change_while_nodes_die_until_it_is_interrupted() {
+async fn cli_watch_survives_node_crashes() {
     const KEPT: &str = "watched/kept";
     const DELETED: &str = "watched/deleted";
     let cluster = Cluster::start(3).unwrap();
@@ -246,7 +246,7 @@ fn is_end(event: &Event) -> bool {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of_all() {
+async fn watcher_misses_nothing_across_crashes() {
     let cluster = Cluster::start(3).unwrap();
     let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
     let writes = scaled(WRITES);
@@ -317,7 +317,7 @@ async fn a_watcher_misses_nothing_while_nodes_die_and_goes_on_after_a_restart_of
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watcher_is_told_of_no_change_after_its_permission_was_taken_away() {
+async fn watcher_sees_nothing_after_revocation() {
     let cluster = Cluster::start(3).unwrap();
     let (ids, nodes) = (cluster.ids().unwrap(), nodes(&cluster));
     let (identity, user_name) = (cluster.client().unwrap().identity(), "ann".to_owned());

@@ -195,7 +195,7 @@ fn race_duration() -> Duration {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn racing_writes_of_one_secret_have_one_order_and_readers_see_states_of_it() {
+async fn racing_writes_are_totally_ordered() {
     let cluster = Cluster::start(3).unwrap();
     let clients: Vec<Client> = (0..CLIENTS).map(|number| Client::of(&cluster, number)).collect();
     let Client::Grpc(mut first) = clients[0].clone() else { panic!("the first client speaks gRPC") };
@@ -320,7 +320,7 @@ fn replay(created: &pb::CreateSecretResponse, root: &str, written: &[Acknowledge
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_that_all_clients_race_makes_one_version() {
+async fn racing_on_one_token_creates_one_version() {
     let cluster = Cluster::start(3).unwrap();
     let clients: Vec<Client> = (0..CLIENTS).map(|number| Client::of(&cluster, number)).collect();
     let Client::Grpc(first) = clients[0].clone() else { panic!("the first client speaks gRPC") };

@@ -22,7 +22,7 @@ const LIVES: usize = 30;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_read_on_any_node_sees_every_write_acknowledged_before_it_began() {
+async fn reads_see_all_previously_acked_writes() {
     let cluster = Cluster::start(3).unwrap();
     let load = Load::start(&cluster, BACKGROUND).await.unwrap();
     load.progress(50).await.unwrap();

@@ -20,7 +20,7 @@ const RELAXED: [&str; 3] = ["stale", "stale; max-age=5", "lease"];
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn relaxed_reads_are_refused_until_they_are_switched_on() {
+async fn relaxed_reads_are_opt_in() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let token = Uuid::new_v4().to_string();

@@ -107,7 +107,7 @@ fn plain(text: &str) -> Option<String> {
 }
 
 #[test]
-fn commands_are_read_as_a_shell_reads_them() {
+fn commands_follow_shell_syntax() {
     let page = "# One\nSave it as `a/b.py`:\n\n```python\nx\n```\n\n## Two\n\nText.\nMore.\n\n```console\n\
                 $ a 'b\n  c' \\\n    d   # it's a comment\nout # put\n  more\n$ e \"f'\" # g\n```\n* a list\n\n  ```toml\n  [x]\n  ```\n";
     let blocks = blocks(page);

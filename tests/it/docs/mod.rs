@@ -26,7 +26,7 @@ const SHOWN_CHARS: usize = 1_500;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_examples_of_the_readme_run() {
+fn readme_examples_run() {
     let cluster = Cluster::start(3).unwrap();
     let dir = cluster.dir().display();
     // The directories that the README uses for its two clusters.
@@ -39,7 +39,7 @@ fn the_examples_of_the_readme_run() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_examples_of_the_operators_guide_run() {
+fn operator_guide_examples_run() {
     run_pages(GUIDE, str::to_owned);
 }
 
@@ -72,7 +72,7 @@ const LANGUAGES: [(&str, &str); 3] = [("python", "py"), ("javascript", "js"), ("
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn programs_for_several_nodes_read_a_secret_while_one_is_down() {
+fn programs_fail_over_to_another_node() {
     let cluster = Cluster::start(3).unwrap();
     cluster.conclave(["secret", "create", "db"]).stdin("hunter2").run().unwrap().success().unwrap();
     let languages = Languages::generate(&cluster).unwrap();
@@ -229,7 +229,7 @@ fn shows(shown: &str, output: &str) -> bool {
 }
 
 #[test]
-fn an_output_is_compared_by_what_the_page_shows() {
+fn output_matching_allows_wildcards() {
     let output = "account 482910375516\nroot access key:\n  AWS_ACCESS_KEY_ID=AKIAX\n  AWS_SECRET_ACCESS_KEY=y\n";
     assert!(shows("", output) && shows("account 111122223333\nroot access\nkey: AWS_ACCESS_KEY_ID=...\n", output));
     assert!(shows("... key: ... AWS_SECRET_ACCESS_KEY=...", output));

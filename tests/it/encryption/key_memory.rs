@@ -141,7 +141,7 @@ fn data_keys(state: &State, materials: &[KeyMaterial]) -> Vec<[u8; 32]> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_key_is_left_in_the_memory_of_a_node_that_was_sealed() {
+async fn sealing_erases_keys_from_memory() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
@@ -199,7 +199,7 @@ fn may_read(pid: u32) -> bool {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_user_that_a_node_runs_as_cannot_read_its_memory() {
+fn node_memory_is_unreadable_by_its_user() {
     if !rustix::process::geteuid().is_root() {
         println!("only root can start a node as another user: nothing is shown");
         return;

@@ -128,12 +128,12 @@ async fn change_while_the_leader_dies_at_each_step(command: &'static str) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_dies_at_any_step_of_a_new_barrier_term_leaves_everything_readable() {
+async fn barrier_rotation_survives_crash_at_each_step() {
     change_while_the_leader_dies_at_each_step("rotate-barrier").await;
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_dies_at_any_step_of_a_new_root_key_leaves_everything_readable() {
+async fn root_rotation_survives_crash_at_each_step() {
     change_while_the_leader_dies_at_each_step("rotate-root").await;
 }

@@ -102,7 +102,7 @@ fn why(cluster: &Cluster, id: u64) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_token_opens_a_new_cluster_by_itself_and_a_refused_pin_is_tried_once() {
+fn token_auto_unseals_without_retrying_bad_pin() {
     let hsm = SoftHsm::new();
     let (module, pin_file) = (library().display().to_string(), hsm.pin_file().display().to_string());
     let variable = format!("SOFTHSM2_CONF={}", hsm.configuration().display());
@@ -166,7 +166,7 @@ fn cluster_mentions(cluster: &ByHand, text: &str) -> usize {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_that_is_gone_stops_no_node_that_runs_and_the_second_provider_opens() {
+async fn missing_token_falls_back_to_second_provider() {
     let hsm = SoftHsm::new();
     let setting = hsm.setting();
     let settings = [("CONCLAVE_KEYS_PKCS11", setting.as_str()), ("CONCLAVE_KEYS_PEER_UNSEAL", "false")];

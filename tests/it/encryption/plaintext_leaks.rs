@@ -15,7 +15,7 @@ fn canary(kind: &str) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_of_a_secret_is_on_a_disk_or_in_a_log() {
+async fn no_plaintext_on_disk_or_in_logs() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let mut needles: Vec<(String, Vec<u8>)> = Vec::new();

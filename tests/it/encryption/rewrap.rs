@@ -114,7 +114,7 @@ fn state_on_disk(cluster: &Cluster, node: &Node) -> Result<State> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rewrap_survives_its_leaders_and_no_secret_is_unreadable_meanwhile() {
+async fn rewrap_survives_leader_crashes_transparently() {
     let count = scaled(SECRETS);
     let mut cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();

@@ -38,7 +38,7 @@ fn shred_status(cluster: &Cluster, key: &str, more: &[&str]) -> Value {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_compaction_on_request_leaves_no_sealed_byte_of_before_and_silent_nodes_are_named() {
+async fn compaction_erases_old_ciphertext() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
@@ -98,7 +98,7 @@ fn terms(cluster: &Cluster) -> Vec<Vec<u32>> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_barrier_term_is_retired_once_no_node_needs_it_and_not_before() {
+async fn barrier_term_retires_only_when_unused() {
     let at_once = [("CONCLAVE_KEYS_RETIRE_BARRIER_TERMS", "true"), ("CONCLAVE_KEYS_BARRIER_TERM_GRACE_HOURS", "0")];
     let cluster = Cluster::start_with(3, &at_once).unwrap();
     let ids = cluster.ids().unwrap();

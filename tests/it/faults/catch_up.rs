@@ -30,7 +30,7 @@ fn missed(default: u64) -> (u64, Duration) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_missed_many_writes_gets_them_from_the_log_while_clients_go_on() {
+async fn node_catches_up_from_log_under_load() {
     let caught_up = miss_writes(MISSED, &[("CONCLAVE_STORAGE_KEPT_LOG_ENTRIES", "1000000")]).await;
     println!("{caught_up:?}");
     assert_eq!(caught_up.snapshots, 0);
@@ -38,7 +38,7 @@ async fn a_node_that_missed_many_writes_gets_them_from_the_log_while_clients_go_
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_missed_more_than_the_log_keeps_gets_a_snapshot_while_clients_go_on() {
+async fn node_catches_up_from_snapshot_under_load() {
     let caught_up = miss_writes(MISSED_OF_A_SHORT_LOG, &bulk::SHORT_LOG).await;
     println!("{caught_up:?}");
     assert!(caught_up.snapshots > 0);

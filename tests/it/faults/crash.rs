@@ -53,7 +53,7 @@ struct Tally {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_killed_during_checkpoint_purge_or_snapshot_starts_again_and_has_lost_nothing() {
+async fn acked_writes_survive_checkpoint_and_snapshot_crashes() {
     let (crashes, seed) = (scaled(CRASHES), seed());
     println!("replay: {SEED_VARIABLE}={seed} {SCALE_VARIABLE}={} cargo xtask test faults::crash", scale());
     let mut random = fastrand::Rng::with_seed(seed);

@@ -22,7 +22,7 @@ const NO_SPACE: &str = "No space left on device";
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_space_for_its_log_ends_and_comes_back_with_all_of_it() {
+async fn full_log_disk_stops_node_without_loss() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
     let leader = cluster.leader(None).await.unwrap();
@@ -58,7 +58,7 @@ async fn a_node_without_space_for_its_log_ends_and_comes_back_with_all_of_it() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_checkpoint_without_space_purges_nothing_and_is_taken_when_there_is_some() {
+async fn checkpoint_on_full_disk_purges_nothing() {
     // Use a segment that outlasts the test, so that the checkpoint is what runs out of space.
     let settings = [SHORT_LOG[1], ("CONCLAVE_STORAGE_LOG_SEGMENT_BYTES", "33554432")];
     let cluster = Cluster::start_with(3, &settings).unwrap();
@@ -91,7 +91,7 @@ async fn a_checkpoint_without_space_purges_nothing_and_is_taken_when_there_is_so
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_for_which_there_is_no_space_is_sent_again_until_there_is() {
+async fn snapshot_is_retried_until_space_is_freed() {
     let cluster = Cluster::start_with(3, &SHORT_LOG).unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
     let leader = cluster.leader(None).await.unwrap();

@@ -11,7 +11,7 @@ const PROGRESS: u64 = 50;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn acknowledged_writes_survive_five_killed_leaders_and_a_killed_cluster() {
+async fn acked_writes_survive_leader_and_cluster_crashes() {
     let cluster = Cluster::start(3).unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
     load.progress(PROGRESS).await.unwrap();

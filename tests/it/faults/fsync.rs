@@ -22,7 +22,7 @@ const LARGE: usize = 45;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_is_synced_on_the_leader_and_on_a_follower_before_it_is_acknowledged() {
+async fn write_is_synced_on_quorum_before_ack() {
     let cluster = Cluster::start(3).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     // With one node down, the quorum is exactly the leader and the remaining follower.
@@ -95,7 +95,7 @@ fn synced_writes(calls: &[Call], log: &Path) -> Vec<(u64, u64)> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_checkpoint_is_synced_whole_before_the_log_behind_it_is_deleted() {
+async fn checkpoint_is_synced_before_log_purge() {
     let cluster = Cluster::start_with(1, &SHORT_LOG).unwrap();
     let node = cluster.nodes().unwrap().remove(0);
     let strace = cluster.provision().strace().unwrap();

@@ -44,7 +44,7 @@ enum Cut {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_cut_off_deaf_or_mute_serves_nothing_and_is_replaced() {
+async fn partitioned_leader_serves_nothing_and_is_replaced() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
     let mut followed = Followed::create(&cluster).await.unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
@@ -84,7 +84,7 @@ async fn a_leader_that_is_cut_off_deaf_or_mute_serves_nothing_and_is_replaced() 
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_cut_off_for_ten_elections_comes_back_with_its_term_unchanged() {
+async fn isolated_node_keeps_its_raft_term() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();
     let mut followed = Followed::create(&cluster).await.unwrap();
@@ -124,7 +124,7 @@ async fn a_node_cut_off_for_ten_elections_comes_back_with_its_term_unchanged() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_wakes_up_serves_nothing_stale_and_acknowledges_nothing_wrongly() {
+async fn resumed_leader_serves_nothing_stale() {
     let cluster = Cluster::start(3).unwrap();
     let mut followed = Followed::create(&cluster).await.unwrap();
     let load = Load::start(&cluster, WRITERS).await.unwrap();

@@ -30,7 +30,7 @@ async fn until_ready(cluster: &Cluster, id: u64, expected: (StatusCode, &str)) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_of_a_minority_says_that_there_is_no_quorum_until_it_is_healed() {
+async fn minority_reports_no_quorum_until_healed() {
     const READY: (StatusCode, &str) = (StatusCode::OK, "ready\n");
     const NO_QUORUM: (StatusCode, &str) = (StatusCode::SERVICE_UNAVAILABLE, "no quorum\n");
     let (cluster, links) = Cluster::with_links(5).await.unwrap();
@@ -74,7 +74,7 @@ async fn every_node_of_a_minority_says_that_there_is_no_quorum_until_it_is_heale
 /// The cluster has no client traffic, which shows that round trips are measured regardless.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_on_a_slow_link_hands_over_and_keeps_the_others_company() {
+async fn leader_on_slow_link_transfers_leadership() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
     let slow = cluster.leader(None).await.unwrap();
     delay(&cluster, &links, slow);
@@ -94,7 +94,7 @@ async fn a_leader_on_a_slow_link_hands_over_and_keeps_the_others_company() {
 /// All links have the same latency, so the timers adapt and every node serves.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_whose_links_are_all_slow_serves_and_elects() {
+async fn cluster_serves_and_elects_over_slow_links() {
     let (cluster, links) = Cluster::with_links(3).await.unwrap();
     for id in cluster.ids().unwrap() {
         delay(&cluster, &links, id);

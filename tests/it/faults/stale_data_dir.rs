@@ -15,7 +15,7 @@ const OLDER_COPY: &str = "is an older copy of what node";
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_older_copy_is_refused_and_rejoins_as_new_and_ordinary_restarts_are_not_refused() {
+async fn only_rolled_back_node_must_rejoin() {
     let cluster = Cluster::start(3).unwrap();
     write(&cluster, "in-the-copy");
     let leader = cluster.leader(None).await.unwrap();
@@ -80,7 +80,7 @@ async fn an_older_copy_is_refused_and_rejoins_as_new_and_ordinary_restarts_are_n
 /// The copy has the latest boot count, so only the leader can detect the rollback.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_of_a_running_node_is_refused_by_the_leader_that_it_has_acknowledged_to() {
+async fn leader_rejects_copy_missing_acked_entries() {
     let cluster = Cluster::start(3).unwrap();
     write(&cluster, "in-the-copy");
     cluster.settled().await.unwrap();
@@ -111,7 +111,7 @@ async fn a_copy_of_a_running_node_is_refused_by_the_leader_that_it_has_acknowled
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_older_copy_and_a_node_that_lags_lose_no_acknowledged_write() {
+async fn rollback_with_lagging_peer_loses_no_writes() {
     let cluster = Cluster::start(3).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let others: Vec<u64> = cluster.ids().unwrap().into_iter().filter(|id| *id != leader).collect();

@@ -40,7 +40,7 @@ pub(crate) async fn sign_in(cluster: &Cluster) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn idle_connections_of_one_source_leave_the_console_open() {
+async fn idle_connections_cannot_block_the_console() {
     let cluster = Cluster::start(1).unwrap();
     let (address, mut idle) = (console_address(&cluster), Vec::new());
     for _ in 0..CONSOLE_CONNECTIONS {

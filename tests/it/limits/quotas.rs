@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_quota_that_was_set_counts_on_every_node_and_after_restarts_of_all() {
+async fn quotas_apply_everywhere_and_survive_restarts() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let conclave = |arguments: &[&str]| cluster.conclave(arguments.iter().copied()).run().unwrap();

@@ -55,7 +55,7 @@ const GUESSES: usize = 1_000;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bad_input_has_a_clear_error_on_both_fronts_and_the_node_goes_on() {
+async fn bad_input_is_rejected_without_disruption() {
     let cluster = Cluster::start(1).unwrap();
     let pulse = Pulse::start(&cluster).await;
     let before = resident(&cluster);
@@ -69,7 +69,7 @@ async fn bad_input_has_a_clear_error_on_both_fronts_and_the_node_goes_on() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_and_half_sent_requests_cost_a_bounded_amount_of_memory() {
+async fn idle_and_partial_requests_use_bounded_memory() {
     let idle = scaled(IDLE_CONNECTIONS);
     allow_open_files(idle + 2 * SILENT_CONNECTIONS + HALF_SENT + 1_000);
     let cluster = Cluster::start(1).unwrap();
@@ -103,7 +103,7 @@ async fn idle_and_half_sent_requests_cost_a_bounded_amount_of_memory() {
 /// Each node has one thread, which these requests would occupy for minutes without a budget.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_most_expensive_listings_leave_the_leader_in_its_place() {
+async fn the_most_expensive_listings_cause_no_election() {
     let cluster = Cluster::start(3).unwrap();
     let leader = cluster.leader(None).await.unwrap();
     let client = cluster.signed(leader).unwrap();
@@ -137,7 +137,7 @@ async fn leadership(cluster: &Cluster, leader: u64) -> (u64, u64) {
 /// The credentials cannot be checked, so the node holds each body until the deadline.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_strangers_send_takes_no_more_memory_than_its_bytes() {
+async fn unauthenticated_bodies_are_not_amplified_in_memory() {
     let cluster = Cluster::start(3).unwrap();
     cluster.settled().await.unwrap();
     let client = cluster.signed(NODE).unwrap().with_key("AKIAINVENTEDINVENTED", "invented");

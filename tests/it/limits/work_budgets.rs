@@ -8,7 +8,7 @@ use crate::limits::connections::{console_address, post_form, sign_in};
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn review_of_many_lines_has_a_small_page() {
+async fn review_page_size_is_bounded() {
     let cluster = Cluster::start(1).unwrap();
     cluster.client().unwrap().create_secret(CreateSecret::new("edited").secret_string("old")).await.unwrap();
     let (address, cookie) = (console_address(&cluster), sign_in(&cluster).await);

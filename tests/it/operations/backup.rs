@@ -131,7 +131,7 @@ async fn cut_off(cluster: &Cluster, place: &Path, victim: Option<u64>, after: Du
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn backups_have_all_acknowledged_writes_and_are_whole_whatever_is_killed() {
+async fn backups_are_complete_despite_crashes() {
     let kills = scaled(KILLS);
     let cluster = Cluster::start(3).unwrap();
     let place = TempDir::new().unwrap();
@@ -183,7 +183,7 @@ fn turn(cluster: &Cluster, has_failed: bool) -> Result<Value> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_schedule_puts_backups_into_a_directory_of_the_nodes() {
+async fn schedule_writes_backups_to_a_directory() {
     let cluster = Cluster::start(3).unwrap();
     let place = TempDir::new().unwrap();
     cluster.conclave(["secret", "create", "payroll"]).stdin("value").run().unwrap().success().unwrap();
@@ -214,7 +214,7 @@ async fn a_schedule_puts_backups_into_a_directory_of_the_nodes() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stores_get_backups_from_commands_and_from_the_schedule() {
+async fn stores_receive_manual_and_scheduled_backups() {
     let (cluster, store) = (Cluster::start(3).unwrap(), StoreServer::start().await.unwrap());
     bulk::write(&cluster, LARGE_FOR_PARTS, None).await.unwrap();
     let place = format!("s3://{BUCKET}/prod");
@@ -270,7 +270,7 @@ async fn proxy_to(store: &StoreServer) -> Result<(String, Arc<AtomicUsize>)> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn versioned_bucket_behind_a_proxy_shows_deleted_backups() {
+async fn proxied_versioned_bucket_lists_deleted_backups() {
     let store = StoreServer::start().await.unwrap();
     store.enable_versioning().await.unwrap();
     let (proxy, tunnels) = proxy_to(&store).await.unwrap();

@@ -131,7 +131,7 @@ async fn until_nobody_is_waited_for(cluster: &Cluster) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn certificates_and_authorities_are_renewed_without_a_failed_request() {
+async fn renewal_and_ca_rotation_fail_no_requests() {
     let cluster = Cluster::start_with(3, &BRIEF).unwrap();
     write_secret(&cluster).await;
     until_all_renew_themselves(&cluster).await;
@@ -191,7 +191,7 @@ fn log_of(cluster: &Cluster) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bad_file_leaves_the_old_certificate_in_place_and_a_good_one_is_used() {
+async fn reload_ignores_invalid_certificate_files() {
     let cluster = Cluster::start(1).unwrap();
     write_secret(&cluster).await;
     let node = cluster.node(1).unwrap();
@@ -246,7 +246,7 @@ async fn until_metrics_have(connect: impl Fn() -> Channel, line: &str) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_was_off_for_longer_than_its_certificates_last_serves_again() {
+async fn a_cluster_that_was_off_past_expiry_recovers() {
     let cluster = Cluster::start(3).unwrap();
     write_secret(&cluster).await;
     until_all_renew_themselves(&cluster).await;

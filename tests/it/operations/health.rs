@@ -33,7 +33,7 @@ async fn grpc_health(cluster: &Cluster, address: &str) -> ServingStatus {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn metrics_are_on_the_client_port_until_they_have_one_of_their_own() {
+async fn metrics_default_to_the_client_port() {
     let cluster = Cluster::start(1).unwrap();
     let client_port = cluster.nodes().unwrap().remove(0).client_addr;
     let metrics = get(&cluster, &client_port, "/metrics").await.unwrap();
@@ -68,7 +68,7 @@ async fn metrics_are_on_the_client_port_until_they_have_one_of_their_own() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_its_audit_trail_is_not_ready() {
+async fn missing_audit_trail_fails_readiness() {
     let cluster = Cluster::start(1).unwrap();
     let node = cluster.node(1).unwrap();
     // A dangling link keeps even root from opening or creating the directory.

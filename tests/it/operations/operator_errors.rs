@@ -25,7 +25,7 @@ const USAGE: Option<i32> = Some(2);
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_node_is_added_only_when_it_answers_as_that_node() {
+fn add_node_verifies_the_peer_identity() {
     let cluster = Cluster::start(1).unwrap();
     let own = TempDir::new().unwrap();
     let [client, peer] = [free_port().unwrap(), free_port().unwrap()];
@@ -73,7 +73,7 @@ fn a_node_is_added_only_when_it_answers_as_that_node() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_node_id_is_issued_once() {
+fn node_id_is_issued_only_once() {
     let cluster = Cluster::start(1).unwrap();
     let own = TempDir::new().unwrap();
     let operator = cluster.dir().join("operator");
@@ -115,7 +115,7 @@ fn names_in(dir: &Path) -> BTreeSet<String> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_address_is_enough_to_unseal_every_node() {
+async fn one_endpoint_unseals_every_node() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", seal::NAME]).stdin(seal::VALUE).run().unwrap().success().unwrap();
@@ -163,7 +163,7 @@ async fn one_address_is_enough_to_unseal_every_node() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_node_that_was_removed_is_not_asked_for_the_state_of_the_others() {
+fn status_ignores_a_removed_endpoint() {
     let cluster = Cluster::start(3).unwrap();
     let removed = cluster.node(3).unwrap().client_addr;
     cluster.conclave(["cluster", "remove-node", "3"]).run().unwrap().success().unwrap();
@@ -188,7 +188,7 @@ fn a_node_that_was_removed_is_not_asked_for_the_state_of_the_others() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn shares_are_never_on_the_screen() {
+fn unseal_shares_are_never_echoed() {
     let cluster = Cluster::start_with(1, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let add = ["operator", "provider", "add", "shamir", "--shares", "3", "--threshold", "2", "--output", "json"];
     let made = cluster.conclave(add).run().unwrap().json().unwrap();
@@ -236,7 +236,7 @@ fn shares_are_never_on_the_screen() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_person_is_asked_before_the_whole_cluster_is_out() {
+fn sealing_the_cluster_requires_confirmation() {
     let cluster = Cluster::start(1).unwrap();
     let mut asked = Terminal::start(&cluster.conclave(["operator", "seal"]));
     asked.shows("This seals the whole cluster (nodes: 1)");
@@ -252,7 +252,7 @@ fn a_person_is_asked_before_the_whole_cluster_is_out() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn what_init_and_issue_node_write_leads_to_the_cluster() {
+fn init_and_issue_node_output_works() {
     let own = TempDir::with_prefix("conclave operator ").unwrap();
     let provision = Provision::from_environment().unwrap();
     let program = |line: &[&str]| Program::new(provision.binary(), own.path()).in_directory(own.path()).args(line);
@@ -273,7 +273,7 @@ fn what_init_and_issue_node_write_leads_to_the_cluster() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_process_list_does_not_show_the_root_access_key() {
+fn process_list_hides_root_access_key() {
     const SECRET: &str = "canary-of-the-root-access-key";
     let dir = TempDir::new().unwrap();
     let arguments = ["--nodes", "1", "--access-key-id", "test1", "--secret-access-key", SECRET];
@@ -287,7 +287,7 @@ fn the_process_list_does_not_show_the_root_access_key() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn keys_that_others_can_read_are_refused_by_check_and_start() {
+fn check_and_start_reject_readable_keys() {
     let cluster = Cluster::start(1).unwrap();
     let own = TempDir::new().unwrap();
     let config = issue(&cluster, 2, &own.path().join("2"), free_port().unwrap(), free_port().unwrap());
@@ -308,7 +308,7 @@ fn keys_that_others_can_read_are_refused_by_check_and_start() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_damaged_store_is_named_with_the_way_out() {
+fn corrupt_store_error_explains_recovery() {
     let mut cluster = Cluster::start(1).unwrap();
     cluster.conclave(["secret", "create", "s"]).stdin("value").run().unwrap().success().unwrap();
     cluster.conclave(["cluster", "snapshot"]).run().unwrap().success().unwrap();
@@ -336,7 +336,7 @@ fn a_damaged_store_is_named_with_the_way_out() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn dev_reports_the_death_of_a_node_that_it_did_not_start() {
+fn dev_reports_exit_of_restarted_node() {
     let cluster = Cluster::start(3).unwrap();
     let deaths = |count: usize| {
         until(&format!("{count} reports"), PATIENCE, || {
@@ -356,7 +356,7 @@ fn dev_reports_the_death_of_a_node_that_it_did_not_start() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn dev_whose_first_start_failed_is_free_to_choose_anew() {
+fn dev_accepts_new_options_after_failed_start() {
     let dir = TempDir::new().unwrap();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
@@ -383,7 +383,7 @@ fn dev_whose_first_start_failed_is_free_to_choose_anew() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_reader_that_has_had_enough_is_no_error() {
+fn closed_stdout_is_not_an_error() {
     let cluster = Cluster::start(1).unwrap();
     for line in [
         &["completions", "bash"][..],
@@ -418,7 +418,7 @@ impl Drop for Server {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn node_from_another_ca_is_rejected_with_both_names() {
+fn foreign_node_error_names_both_cas() {
     let cluster = Cluster::start(1).unwrap();
     let (own, operator) = (TempDir::new().unwrap(), cluster.dir().join("operator"));
     let import = || cluster.conclave(["cluster", "authority", "import", "node", "--dir"]).args([&operator]).run();

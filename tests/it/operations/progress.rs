@@ -9,7 +9,7 @@ use crate::support::terminal::Terminal;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn backup_commands_show_progress_only_on_a_terminal() {
+fn backup_progress_requires_a_terminal() {
     let cluster = Cluster::start(1).unwrap();
     let (place, keyfile) = (TempDir::new().unwrap(), Restored::new(&cluster).keyfile());
     let file = backup(&cluster, place.path());

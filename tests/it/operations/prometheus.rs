@@ -37,7 +37,7 @@ fn found(pattern: &str, text: &str) -> BTreeSet<String> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn each_alert_fires_for_a_node_that_needs_it_and_for_no_other() {
+fn alerts_fire_only_for_affected_nodes() {
     let alerts = found(r"- alert: (\w+)", &file("rules.yml"));
     assert!(!alerts.is_empty());
     assert_eq!(found(r#"alertname="(\w+)""#, &file("rules-test.yml")), alerts);
@@ -46,7 +46,7 @@ fn each_alert_fires_for_a_node_that_needs_it_and_for_no_other() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn prometheus_has_data_for_each_query_and_sees_a_node_die() {
+async fn prometheus_queries_work_and_detect_node_loss() {
     let home = tempfile::tempdir().unwrap();
     let sink = format!("{{ path = '{}' }}", home.path().join("audit.json").display());
     let cluster = Cluster::start_with(3, &[("CONCLAVE_AUDIT_FILE", &sink)]).unwrap();

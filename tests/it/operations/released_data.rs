@@ -18,13 +18,13 @@ const DIRECTORY: &str = "@DIR@";
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn data_of_release_0_1_opens_whole() {
+async fn release_0_1_data_loads_intact() {
     opens_whole(&Release::new("07e8c15")).await;
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn data_of_release_0_2_opens_whole() {
+async fn release_0_2_data_loads_intact() {
     opens_whole(&Release::new("02a9ccf")).await;
 }
 

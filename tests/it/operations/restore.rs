@@ -94,7 +94,7 @@ fn status(node: &Restored<'_>) -> Value {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_comes_back_and_what_has_ended_stays_ended() {
+async fn restore_keeps_credentials_revoked() {
     let mut cluster = Cluster::start(3).unwrap();
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin("one").run().unwrap().success().unwrap();
@@ -207,7 +207,7 @@ fn old_nodes_end(cluster: &Cluster, node: &Restored<'_>) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_increment_brings_back_what_came_after_its_full_backup() {
+async fn an_increment_restores_later_writes() {
     let mut cluster = Cluster::start(1).unwrap();
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
     let run = |line: &[&str], stdin: &str| cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();
@@ -257,7 +257,7 @@ async fn an_increment_brings_back_what_came_after_its_full_backup() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_clone_leaves_its_cluster_alone_and_one_secret_comes_back_by_itself() {
+async fn clone_and_recover_leave_the_cluster_intact() {
     let cluster = Cluster::start(1).unwrap();
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
     let run = |line: &[&str], stdin: &str| {
@@ -303,7 +303,7 @@ async fn a_clone_leaves_its_cluster_alone_and_one_secret_comes_back_by_itself() 
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_provider_triggers_a_backup_that_it_opens() {
+async fn new_provider_triggers_a_decryptable_backup() {
     let cluster = Cluster::start(1).unwrap();
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
     let schedule = ["backup", "schedule", "set", "--every", "12h", "--to"];
@@ -328,7 +328,7 @@ async fn new_provider_triggers_a_backup_that_it_opens() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restore_accepts_one_object_and_finds_the_newer_ones() {
+async fn restore_from_object_finds_newer_backups() {
     let (cluster, store) = (Cluster::start(1).unwrap(), StoreServer::start().await.unwrap());
     let with_store = |arguments: &[&str]| {
         let command = cluster.conclave(arguments).args(["--s3-profile", PROFILE, "--output", "json"]);

@@ -10,7 +10,7 @@ use crate::security::builtin_policies::User;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn recovered_secret_keeps_its_policy_and_is_audited() {
+fn recovered_secret_keeps_policy_and_is_audited() {
     let cluster = Cluster::start(1).unwrap();
     let place = TempDir::with_prefix("conclave-backups-").unwrap();
     let run = |line: &[&str], stdin: &str| cluster.conclave(line).stdin(stdin).run().unwrap().success().unwrap();

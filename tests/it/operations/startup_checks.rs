@@ -65,7 +65,7 @@ fn cluster_with_a_secret() -> ByHand {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_keyring_that_is_older_than_the_data_is_named_and_another_nodes_helps() {
+fn stale_keyring_is_reported_and_replaceable() {
     let mut cluster = cluster_with_a_secret();
     let keyring = |id| cluster.node_dir(id).join("data/keyring");
     let [of_first, of_second] = [1, 2].map(keyring);
@@ -134,7 +134,7 @@ fn as_user(cluster: &ByHand, user: u32) -> Finished {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_node_starts_as_the_user_of_its_directory_alone_and_files_of_others_are_named() {
+fn startup_checks_file_ownership() {
     let mut cluster = cluster_with_a_secret();
     cluster.kill(2);
     let node = cluster.node_dir(2).join("data/node");
@@ -162,7 +162,7 @@ fn a_node_starts_as_the_user_of_its_directory_alone_and_files_of_others_are_name
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn what_a_start_would_refuse_a_check_refuses_too() {
+fn check_detects_startup_errors() {
     let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     let good = cluster.server(2, &["--check"]).run().unwrap().success().unwrap();
@@ -194,7 +194,7 @@ fn what_a_start_would_refuse_a_check_refuses_too() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_setting_that_cannot_work_fails_the_check_but_not_the_start() {
+fn unusable_setting_fails_check_but_not_startup() {
     let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     let file = cluster.node_dir(1).join("conclave.toml");
@@ -208,7 +208,7 @@ fn a_setting_that_cannot_work_fails_the_check_but_not_the_start() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_node_in_no_cluster_says_how_it_is_added() {
+async fn unjoined_node_suggests_add_node() {
     let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     cluster.start(&[1, 2]);

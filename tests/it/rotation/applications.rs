@@ -132,7 +132,7 @@ async fn stage(cluster: &Cluster, folder: &Path) -> Stage {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn users_of_services_notice_neither_rotations_nor_lost_nodes_nor_renewed_certificates() {
+async fn services_survive_rotation_failover_and_renewal() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
     let folder = TempDir::new().unwrap();
     let mut stage = stage(&cluster, folder.path()).await;

@@ -187,7 +187,7 @@ async fn begin(client: &Client, all: &[Rotated]) -> Vec<(String, Value)> {
 /// One cluster covers all databases, because each new leader waits ten seconds before resuming its predecessor's work.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn databases_change_passwords_under_applications_while_leaders_die() {
+async fn databases_rotate_passwords_despite_leader_crashes() {
     let cluster = Cluster::start_with(3, &[RETRIES, ("CONCLAVE_ROTATION_PER_SECOND", "100")]).unwrap();
     let client = cluster.client().unwrap();
     let (mut servers, mut all) = (Vec::new(), Vec::new());
@@ -232,7 +232,7 @@ fn rotator_processes(cluster: &Cluster) -> Vec<u32> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn postgres_drivers_run_without_the_nodes_keys_and_one_that_is_killed_costs_a_try() {
+async fn postgres_driver_is_isolated_and_retried() {
     let cluster = Cluster::start_with(1, &[RETRIES]).unwrap();
     let client = cluster.client().unwrap();
     let server = DatabaseServer::start(Software::Postgres).await.unwrap();
@@ -314,7 +314,7 @@ fn function_policy(arn: &str) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn python_functions_written_for_lambda_rotate_with_keys_of_their_own() {
+async fn python_lambda_functions_rotate_with_own_credentials() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
     let client = cluster.client().unwrap();
     let passwords = TempDir::new().unwrap();
@@ -363,7 +363,7 @@ async fn python_functions_written_for_lambda_rotate_with_keys_of_their_own() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn python_and_rust_services_of_ones_own_rotate_by_the_examples() {
+async fn python_and_rust_example_rotators_work() {
     let cluster = Cluster::start_with(3, &[RETRIES]).unwrap();
     let client = cluster.client().unwrap();
     let generated = generate(&cluster).unwrap();

@@ -147,7 +147,7 @@ async fn rotate<'a>(
 /// point. The last leader resumes all of them, after a ten-second delay.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leaders_that_change_or_die_at_any_step_end_each_rotation_exactly_once() {
+async fn rotations_complete_once_across_leader_changes() {
     // An interrupted step may count as a function failure, because the storm also affects the function's own calls.
     let retries = ("CONCLAVE_ROTATION_RETRY_AFTER_S", "[1, 1, 1, 2, 2, 5, 5, 10, 10, 10]");
     let cluster = Cluster::start_with(3, &[retries, ("CONCLAVE_ROTATION_PER_SECOND", "100")]).unwrap();
@@ -210,7 +210,7 @@ async fn leaders_that_change_or_die_at_any_step_end_each_rotation_exactly_once()
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_command_registers_rotators_and_shows_rotations() {
+async fn cli_registers_rotators_and_shows_rotations() {
     let cluster = Cluster::start(1).unwrap();
     let client = cluster.client().unwrap();
     let run = |arguments: &[&str]| {
@@ -277,7 +277,7 @@ async fn slowest_in_a_hundred(clients: &[Client], goes_on: impl Fn() -> bool + C
 /// The product promises 10,000 simultaneous rotations (a scale of 667), with reads at most 50% slower.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_secrets_that_are_due_at_once_are_rotated_while_others_are_read() {
+async fn mass_rotation_completes_under_read_load() {
     let count: u32 = scaled(15);
     let cluster = Cluster::start(3).unwrap();
     let client = cluster.client().unwrap();

@@ -18,7 +18,7 @@ async fn refused(node: &SignedClient, operation: &str, body: Value) -> (String, 
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_function_that_nobody_knows_is_refused_everywhere_and_leaves_nothing() {
+async fn unknown_function_is_rejected_without_side_effects() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let node = cluster.signed(ids[0]).unwrap();

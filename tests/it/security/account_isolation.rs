@@ -55,7 +55,7 @@ async fn shared(owner: &SignedClient, from: &str, to: &str) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_accounts_share_a_cluster_and_nothing_else_but_what_a_policy_opens() {
+async fn accounts_are_isolated_except_by_policy() {
     let tenants = Tenants::start();
     let (first, tenant) = (&tenants.first, &tenants.tenant);
 

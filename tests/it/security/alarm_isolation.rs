@@ -54,7 +54,7 @@ async fn publish(client: &SignedClient, topic: &str, message: &str) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unresponsive_receivers_do_not_delay_another_account() {
+async fn unresponsive_receivers_do_not_delay_other_accounts() {
     let fixture = Fixture::start().await;
     let (mut topics, mut security) = (Vec::new(), String::new());
     for number in 0..160 {
@@ -77,7 +77,7 @@ async fn unresponsive_receivers_do_not_delay_another_account() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn raw_message_cannot_pass_as_that_of_another_account() {
+async fn raw_message_cannot_impersonate_another_account() {
     let fixture = Fixture::start().await;
     let security = fixture.subscribe(&fixture.first, "security", "/genuine", &[]).await;
     let own = fixture.subscribe(&fixture.tenant, "own", "/raw", &[("RawMessageDelivery", "true")]).await;
@@ -121,7 +121,7 @@ async fn filter_policy_over_budget_delivers_and_is_reported() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn evaluation_in_turns_reaches_every_alarm_of_every_account() {
+async fn round_robin_evaluation_reaches_every_alarm() {
     let fixture = Fixture::start().await;
     for (client, path) in [(&fixture.first, "/first"), (&fixture.tenant, "/tenant")] {
         let topic = fixture.subscribe(client, "alarms", path, &[]).await;

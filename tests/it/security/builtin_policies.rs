@@ -37,7 +37,7 @@ impl<'a> User<'a> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn built_in_policies_grant_no_way_to_root_or_to_other_trails() {
+fn built_in_policies_prevent_privilege_escalation() {
     let cluster = Cluster::start(1).unwrap();
     let add_ca = ["cluster", "client-ca", "add", cluster.variable("CONCLAVE_CA").unwrap()];
     let all_trails = ["audit", "lookup", "--all-accounts"];

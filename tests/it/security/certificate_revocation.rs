@@ -17,7 +17,7 @@ const READ: &str = r#"{"Version":"2012-10-17","Statement":
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_end_of_a_certificate_ends_its_sessions_on_both_fronts_of_every_node() {
+async fn unbinding_a_certificate_revokes_its_sessions() {
     let cluster = Cluster::start(3).unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin("v").run().unwrap().success().unwrap();
     let (identity, user_name) = (cluster.client().unwrap().identity(), "ann".to_owned());

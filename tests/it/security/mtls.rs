@@ -23,7 +23,7 @@ use types::{ClusterId, NodeId};
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_certificate_opens_its_own_port_under_its_own_name_only() {
+async fn certificate_is_bound_to_port_and_identity() {
     let cluster = Cluster::start(3).unwrap();
     let files = Files { dir: cluster.dir().to_owned() };
     let nodes = cluster.nodes().unwrap();
@@ -91,7 +91,7 @@ async fn a_certificate_opens_its_own_port_under_its_own_name_only() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_anothers_certificate_does_not_start() {
+async fn node_rejects_foreign_certificate_at_startup() {
     let cluster = Cluster::start(3).unwrap();
     let files = Files { dir: cluster.dir().to_owned() };
     let ids = cluster.ids().unwrap();

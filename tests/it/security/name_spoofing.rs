@@ -143,7 +143,7 @@ fn spellings(name: &str) -> Vec<String> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_spelling_of_a_name_gets_past_a_denial() {
+async fn name_variants_cannot_bypass_deny() {
     let cluster = Cluster::start(1).unwrap();
     let node = cluster.ids().unwrap()[0];
     let root = Caller { aws: cluster.signed(node).unwrap(), grpc: cluster.channel(node).unwrap() };

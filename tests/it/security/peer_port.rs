@@ -124,7 +124,7 @@ async fn is_served(channel: Channel) -> Result<bool, Code> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_certificate_without_a_barrier_term_gets_nothing_but_refusals() {
+async fn peer_rpcs_require_a_barrier_term() {
     assert!(calls().len() >= 17 && calls().contains(GIVE_TERMS), "{:?}", calls());
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let peers = Peers::of(&cluster);
@@ -150,7 +150,7 @@ async fn a_node_certificate_without_a_barrier_term_gets_nothing_but_refusals() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_sealed_node_stays_sealed_by_the_word_of_members_with_a_term_only() {
+async fn sealed_node_trusts_only_members_with_term() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let peers = Peers::of(&cluster);
     let data_dir = cluster.node(3).unwrap().data_dir;

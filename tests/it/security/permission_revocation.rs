@@ -117,7 +117,7 @@ async fn user(identity: &Identity, cluster: &Cluster) -> Vec<(u64, SignedClient)
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_request_that_begins_after_a_revocation_was_acknowledged_succeeds() {
+async fn revocation_takes_effect_immediately() {
     let cluster = Cluster::start(3).unwrap();
     let root: Client = cluster.client().unwrap();
     root.create_secret(CreateSecret::new(SECRET).secret_string("v")).await.unwrap();

@@ -12,7 +12,7 @@ const HOSTILE: &str = "ok\x1b[2K\rforged\u{9b}\u{202e}\nforged line";
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn user_text_is_escaped_and_values_are_not() {
+async fn user_text_is_escaped_except_values() {
     let cluster = Cluster::start(1).unwrap();
     let mut caller = Caller::new(&cluster.signed(1).unwrap()).await.unwrap();
     let version = |token: u8| json!(format!("{token:032}"));

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn retention_keeps_what_a_kept_backup_can_decrypt() {
+    fn retention_keeps_manifests_for_retained_backups() {
         let current = Series::new(&Barrier::ephemeral(CLUSTER));
         let (own, other_cluster) = (|index, term| name(CLUSTER, index, term, current.id), ClusterId([8; 16]));
         let kept = [

@@ -74,7 +74,7 @@ fn written(located: &Located) -> Json {
 }
 
 #[test]
-fn a_read_is_the_event_that_aws_writes_and_a_little_more() {
+fn read_event_matches_aws_plus_extensions() {
     let expected = json!({
         "eventVersion": "1.11",
         "userIdentity": {
@@ -119,7 +119,7 @@ fn a_read_is_the_event_that_aws_writes_and_a_little_more() {
 }
 
 #[test]
-fn each_kind_of_caller_has_the_members_of_aws() {
+fn user_identity_matches_aws_for_each_caller() {
     let identity = |actor| written(&located(actor))["userIdentity"].take();
     let attributes = json!({"creationDate": "2024-08-01T11:45:22Z", "mfaAuthenticated": "true"});
     let known = json!({"principalId": "ID", "arn": "ARN", "accountId": "123456789012", "accessKeyId": "AKIAEXAMPLE"});
@@ -169,7 +169,7 @@ fn each_kind_of_caller_has_the_members_of_aws() {
 }
 
 #[test]
-fn errors_and_events_of_the_cluster_have_their_own_form() {
+fn errors_and_service_events_match_aws() {
     let mut denied = located(actor(ActorKind::User));
     denied.record.failure = Some(Failure { code: "AccessDenied".to_owned(), message: "no".to_owned() });
     denied.record.action = "iam:CreateUser".to_owned();

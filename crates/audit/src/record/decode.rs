@@ -147,7 +147,7 @@ mod tests {
     use crate::fixtures::{encoded, full};
 
     #[test]
-    fn messages_that_are_no_records_are_refused() {
+    fn malformed_records_are_rejected() {
         let wrong = |change: fn(&mut pb::Record)| {
             let mut message = pb::Record::decode(&*encoded(&full())).unwrap();
             change(&mut message);

@@ -233,7 +233,7 @@ mod tests {
     use crate::record::decode::record_of;
 
     #[test]
-    fn records_have_the_bytes_of_the_generated_code_and_come_back_whole() {
+    fn encoding_matches_prost_and_round_trips() {
         let empty = Record::new(types::Timestamp::ZERO, Kind::Call, String::new());
         let mut edges = full();
         edges.account = AccountId::from_number(0);
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn only_ids_that_sixteen_bytes_can_say_are_packed() {
+    fn only_canonical_uuids_are_packed() {
         let id = "0b5c1a7e-9d4f-4b7a-8f6e-3c2d1e0f9a8b";
         assert_eq!(uuid_of(id).unwrap().to_string(), id);
         let moved = "0b5c1a7-e9d4f-4b7a-8f6e-3c2d1e0f9a8b".to_owned();

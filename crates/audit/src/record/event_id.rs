@@ -56,7 +56,7 @@ mod tests {
     const CLUSTER: ClusterId = ClusterId([7; 16]);
 
     #[test]
-    fn ids_lead_back_to_their_records_and_none_is_given_twice() {
+    fn event_ids_are_unique_and_invertible() {
         let places = (0..200).flat_map(|node| [1, 2, 1 << 50, HALF].map(|sequence| (node, sequence)));
         let mut ids = BTreeSet::new();
         for (node, sequence) in places {
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_lead_nowhere() {
+    fn invalid_event_ids_are_rejected() {
         let id = event_id(CLUSTER, 1, 1);
         let other_version = format!("{}1{}", &id[..14], &id[15..]);
         for text in ["", "1", &id.to_uppercase(), &other_version] {

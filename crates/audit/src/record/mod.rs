@@ -301,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_arn_tells_the_type_and_the_name_of_its_object() {
+    fn resource_type_and_name_come_from_arn() {
         for (arn, kind, name) in [
             (
                 "arn:aws:secretsmanager:us-east-1:123456789012:secret:prod/db-AbCdEf",

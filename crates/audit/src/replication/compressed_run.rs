@@ -109,7 +109,7 @@ mod tests {
     use crate::store::run::push_record;
 
     #[test]
-    fn a_packed_run_knows_its_place_and_is_the_same_when_it_is_unpacked() {
+    fn packed_run_round_trips_with_its_position() {
         let mut frames = Vec::new();
         for record in [read(7), full(), read(3)] {
             push_record(&mut frames, &record);

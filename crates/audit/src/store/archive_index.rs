@@ -179,7 +179,7 @@ mod tests {
     use crate::fixtures::{encoded, full, read};
 
     #[test]
-    fn blocks_are_found_by_each_attribute_of_their_records() {
+    fn index_finds_blocks_by_every_attribute() {
         let mut builder = Builder::new([7; KEY_BYTES]);
         let mut other = read(1);
         other.actor.name = Some("bob".to_owned());

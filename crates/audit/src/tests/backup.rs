@@ -88,7 +88,7 @@ async fn restore_reports_exactly_the_gap_on_every_node() {
 }
 
 #[tokio::test]
-async fn restore_without_audit_data_records_that_all_is_lost() {
+async fn restore_without_audit_data_records_total_loss() {
     let home = Home::new();
     let trail = home.open();
     add(&trail, [read(0)]).await;
@@ -97,7 +97,7 @@ async fn restore_without_audit_data_records_that_all_is_lost() {
 }
 
 #[tokio::test]
-async fn deleted_or_damaged_oldest_archive_file_fails_verification() {
+async fn lost_oldest_archive_file_fails_verification() {
     let mut home = Home::new();
     let trail = home.open();
     add(&trail, (0..10).map(read)).await;
@@ -115,7 +115,7 @@ async fn deleted_or_damaged_oldest_archive_file_fails_verification() {
 }
 
 #[tokio::test]
-async fn archived_records_are_found_by_the_names_that_clients_see() {
+async fn archive_search_accepts_client_error_names() {
     let home = Home::new();
     let trail = home.open();
     let failed = |time, action: &str, code: &str| {

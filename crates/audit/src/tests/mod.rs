@@ -106,7 +106,7 @@ async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
 }
 
 #[tokio::test]
-async fn searches_of_one_account_do_not_block_another() {
+async fn searches_do_not_starve_other_accounts() {
     let home = Home::new();
     let trail = home.open();
     let greedy = types::AccountId::from_number(7);
@@ -116,7 +116,7 @@ async fn searches_of_one_account_do_not_block_another() {
 }
 
 #[tokio::test]
-async fn durable_records_are_there_after_a_start_and_the_chain_goes_on() {
+async fn records_and_chain_survive_restart() {
     let home = Home::new();
     let mut expected = Vec::new();
     for start in 0..4 {
@@ -131,7 +131,7 @@ async fn durable_records_are_there_after_a_start_and_the_chain_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn records_of_many_requests_share_their_syncs() {
+async fn concurrent_records_share_syncs() {
     const CLIENTS: u64 = 24;
     const READS: u64 = 100;
     let home = Home::new();
@@ -172,7 +172,7 @@ async fn records_of_many_requests_share_their_syncs() {
 }
 
 #[tokio::test]
-async fn a_flush_waits_for_records_that_nobody_waits_for() {
+async fn flush_covers_dropped_tickets() {
     let home = Home::new();
     let trail = home.open();
     add(&trail, [read(0)]).await;
@@ -186,7 +186,7 @@ async fn a_flush_waits_for_records_that_nobody_waits_for() {
 }
 
 #[tokio::test]
-async fn figures_count_the_own_records() {
+async fn metrics_count_only_own_records() {
     let home = Home::new();
     let peer = home.of_peer();
     let (trail, other) = (home.open(), peer.open());
@@ -204,7 +204,7 @@ async fn figures_count_the_own_records() {
 }
 
 #[tokio::test]
-async fn searches_find_what_a_look_at_every_record_finds() {
+async fn search_matches_full_scan() {
     let (home, model) = (Home::new(), MemoryTrail::default());
     let trail = home.open();
     // Timestamps repeat and sometimes go backwards.
@@ -257,7 +257,7 @@ async fn searches_find_what_a_look_at_every_record_finds() {
 }
 
 #[tokio::test]
-async fn an_event_is_found_by_its_id_alone() {
+async fn event_is_found_by_id() {
     let home = Home::new();
     let trail = home.open();
     add(&trail, (0..200).map(read)).await;
@@ -271,7 +271,7 @@ async fn an_event_is_found_by_its_id_alone() {
 }
 
 #[tokio::test]
-async fn records_outlive_the_barrier_term_that_they_were_written_under() {
+async fn records_outlive_their_barrier_term() {
     let home = Home::new();
     let trail = home.open();
     add(&trail, [read(1)]).await;
@@ -285,7 +285,7 @@ async fn records_outlive_the_barrier_term_that_they_were_written_under() {
 }
 
 #[tokio::test]
-async fn a_trail_waits_for_a_barrier_term_that_the_keyring_lacks() {
+async fn trail_waits_for_missing_barrier_term() {
     let mut home = Home::new();
     let older = Arc::clone(&home.cluster);
     let newer = Arc::new(older.with_new_term());
@@ -303,7 +303,7 @@ async fn a_trail_waits_for_a_barrier_term_that_the_keyring_lacks() {
 }
 
 #[tokio::test]
-async fn a_node_that_lost_its_disk_refuses_and_goes_on_when_it_has_one() {
+async fn trail_recovers_after_disk_loss() {
     let home = Home::new();
     let trail = home.open();
     add(&trail, [read(1)]).await;
@@ -337,7 +337,7 @@ fn requests(times: std::ops::Range<u64>) -> Vec<Record> {
 }
 
 #[tokio::test]
-async fn older_records_are_compressed_and_still_found() {
+async fn archived_records_are_compressed_and_searchable() {
     let home = Home { log_bytes: 1 << 20, ..Home::new() };
     let trail = home.open();
     let mut records = requests(0..4_000);
@@ -394,7 +394,7 @@ fn damage_log(home: &Home) {
 }
 
 #[tokio::test]
-async fn a_damaged_entry_is_set_aside_and_the_log_goes_on_to_the_archive() {
+async fn archiving_quarantines_damaged_entry() {
     let home = Home { log_bytes: 7 << 20, ..Home::new() };
     let trail = home.open();
     // Enough to overflow the cache, but not to trigger archiving.
@@ -414,7 +414,7 @@ async fn a_damaged_entry_is_set_aside_and_the_log_goes_on_to_the_archive() {
 }
 
 #[tokio::test]
-async fn a_start_loses_only_the_damaged_entry_of_a_log_and_tells_of_it_once() {
+async fn restart_drops_only_damaged_entry() {
     let home = Home::new();
     let trail = home.open();
     add_long(&trail, 0..500).await;
@@ -448,7 +448,7 @@ fn end(trail: &NodeTrail, record: &Record) -> Ticket {
 }
 
 #[tokio::test]
-async fn a_batch_has_no_beginning_of_a_request_that_ends_in_it() {
+async fn intent_resolved_in_same_batch_is_omitted() {
     let home = Home::new();
     let trail = home.open();
     trail.write_beginnings(|| true);
@@ -466,7 +466,7 @@ async fn a_batch_has_no_beginning_of_a_request_that_ends_in_it() {
 }
 
 #[tokio::test]
-async fn requests_that_have_begun_and_not_ended_are_told_of_at_the_next_start() {
+async fn unresolved_intents_are_reported_after_restart() {
     let home = Home::new();
     let trail = home.open();
     assert!(trail.begin(&read(0)).is_none(), "nobody has allowed it");
@@ -491,7 +491,7 @@ async fn requests_that_have_begun_and_not_ended_are_told_of_at_the_next_start() 
 }
 
 #[tokio::test]
-async fn beginnings_with_many_bytes_are_written_while_a_disk_is_slow() {
+async fn oversized_intent_batch_is_written() {
     let home = Home::new();
     let trail = home.open();
     trail.write_beginnings(|| true);
@@ -505,7 +505,7 @@ async fn beginnings_with_many_bytes_are_written_while_a_disk_is_slow() {
 }
 
 #[tokio::test]
-async fn requests_under_way_are_not_told_of_when_a_lost_disk_comes_back() {
+async fn disk_recovery_spares_in_flight_intents() {
     let home = Home::new();
     let (disk, nothing) = (home.dir.path().join("disk"), home.dir.path().join("nothing"));
     fs::create_dir(&disk).unwrap();
@@ -530,7 +530,7 @@ async fn requests_under_way_are_not_told_of_when_a_lost_disk_comes_back() {
 }
 
 #[tokio::test]
-async fn the_archive_and_the_proof_pass_over_beginnings() {
+async fn archiving_and_verification_skip_intents() {
     let home = Home { log_bytes: SEGMENT_BYTES, ..Home::new() };
     let trail = home.open();
     trail.write_beginnings(|| true);
@@ -550,7 +550,7 @@ async fn the_archive_and_the_proof_pass_over_beginnings() {
 }
 
 #[tokio::test]
-async fn the_log_is_free_of_beginnings_when_the_level_is_taken_back() {
+async fn downgrade_purges_intents() {
     let home = Home::new();
     let trail = home.open();
     let is_allowed = Arc::new(AtomicBool::new(true));
@@ -569,7 +569,7 @@ async fn the_log_is_free_of_beginnings_when_the_level_is_taken_back() {
 }
 
 #[tokio::test]
-async fn sinks_get_all_records_but_the_damaged_ones() {
+async fn sinks_skip_only_damaged_records() {
     let home = Home::new();
     let trail = home.open();
     add_long(&trail, 0..1_500).await;
@@ -599,7 +599,7 @@ async fn copy(from: &NodeTrail, to: &NodeTrail) {
 }
 
 #[tokio::test]
-async fn each_node_has_the_records_of_all() {
+async fn records_replicate_to_every_node() {
     let home = Home { log_bytes: 1 << 20, ..Home::new() };
     let peer = home.of_peer();
     let (one, other) = (home.open(), peer.open());
@@ -635,7 +635,7 @@ async fn each_node_has_the_records_of_all() {
 }
 
 #[tokio::test]
-async fn records_are_sealed_once_for_all_peers_and_under_the_newest_term() {
+async fn parcels_are_cached_per_barrier_term() {
     let home = Home::new();
     let trail = home.open();
     add(&trail, [read(0)]).await;
@@ -652,7 +652,7 @@ async fn records_are_sealed_once_for_all_peers_and_under_the_newest_term() {
 }
 
 #[tokio::test]
-async fn expired_records_are_not_given_to_peers() {
+async fn expired_records_are_not_replicated() {
     let now = || Timestamp::from_millis(1_000_000).plus_days(91);
     let home = Home { now, ..Home::new() };
     let peer = home.of_peer();
@@ -672,7 +672,7 @@ fn anchor(trail: &NodeTrail) -> Anchor {
 }
 
 #[tokio::test]
-async fn a_trail_that_was_changed_contradicts_its_anchors_and_its_copies() {
+async fn tampering_contradicts_anchors_and_copies() {
     let (home, forged) = (Home::new(), Home::new());
     let forged = Home { cluster: Arc::clone(&home.cluster), ..forged };
     let peer = home.of_peer();
@@ -717,7 +717,7 @@ async fn a_trail_that_was_changed_contradicts_its_anchors_and_its_copies() {
 }
 
 #[tokio::test]
-async fn records_under_a_term_that_a_node_does_not_have_yet_are_copied_later() {
+async fn unknown_barrier_term_defers_replication() {
     let behind = Home::new();
     let ahead = Home { cluster: Arc::new(behind.cluster.with_new_term()), ..behind.of_peer() };
     let (from, to) = (ahead.open(), behind.open());
@@ -730,7 +730,7 @@ async fn records_under_a_term_that_a_node_does_not_have_yet_are_copied_later() {
 }
 
 #[tokio::test]
-async fn numbers_of_records_that_were_lost_with_the_log_are_not_given_again() {
+async fn lost_sequence_numbers_are_not_reused() {
     let home = Home { log_bytes: SEGMENT_BYTES, ..Home::new() };
     let trail = home.open();
     for some in requests(0..2_000).chunks(100) {
@@ -746,7 +746,7 @@ async fn numbers_of_records_that_were_lost_with_the_log_are_not_given_again() {
 }
 
 #[tokio::test]
-async fn a_flipped_bit_never_changes_a_record_and_never_stops_the_node() {
+async fn bit_flips_never_alter_records_or_crash() {
     let home = Home::new();
     let trail = home.open();
     add(&trail, (0..20).map(read)).await;
@@ -784,7 +784,7 @@ async fn a_flipped_bit_never_changes_a_record_and_never_stops_the_node() {
 }
 
 #[tokio::test]
-async fn each_record_is_passed_once_from_any_number_on_whether_or_not_a_parcel_has_it() {
+async fn each_after_visits_every_record_once() {
     let home = Home::new();
     let of_peer = home.of_peer();
     let (trail, peer) = (home.open(), of_peer.open());

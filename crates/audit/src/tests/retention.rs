@@ -79,7 +79,7 @@ async fn floods_evict_only_their_own_records() {
 }
 
 #[tokio::test]
-async fn tenant_cannot_erase_its_access_to_another_account() {
+async fn tenant_cannot_erase_cross_account_access() {
     let home = home();
     let trail = home.open();
     let kept = flood(&trail, |time| Record { account: Some(account()), ..by_tenant(time) }, by_tenant).await;
@@ -87,7 +87,7 @@ async fn tenant_cannot_erase_its_access_to_another_account() {
 }
 
 #[tokio::test]
-async fn retained_records_keep_their_ids_and_are_paged_in_order() {
+async fn retained_records_keep_ids_and_order() {
     let home = home();
     let trail = home.open();
     add(&trail, [read(0)]).await;
@@ -108,7 +108,7 @@ async fn retained_records_keep_their_ids_and_are_paged_in_order() {
 }
 
 #[tokio::test]
-async fn retained_records_are_evicted_once_their_owner_is_the_largest() {
+async fn retained_records_of_largest_owner_are_evicted() {
     let home = home();
     let trail = home.open();
     flood(&trail, read, by_tenant).await;
@@ -122,7 +122,7 @@ async fn retained_records_are_evicted_once_their_owner_is_the_largest() {
 }
 
 #[tokio::test]
-async fn eviction_is_reported_until_the_records_would_have_expired() {
+async fn eviction_is_reported_until_expiry() {
     let mut home = home();
     let trail = home.open();
     // An intact file before the flood, so that the eviction leaves a gap in the chain.
@@ -164,7 +164,7 @@ async fn damaged_eviction_list_fails_verification() {
 }
 
 #[tokio::test]
-async fn retained_records_and_evictions_outlive_their_barrier_term() {
+async fn retained_data_outlives_its_barrier_term() {
     let home = home();
     let trail = home.open();
     let kept = flood(&trail, read, by_tenant).await;
@@ -186,7 +186,7 @@ async fn retained_records_are_restored() {
 }
 
 #[tokio::test]
-async fn sequence_numbers_are_not_reused_after_the_newest_file_is_evicted() {
+async fn eviction_never_reuses_sequence_numbers() {
     let home = home();
     let trail = home.open();
     add(&trail, [read(0)]).await;

@@ -45,7 +45,7 @@ impl Pair {
 }
 
 #[tokio::test]
-async fn only_a_request_that_a_witness_holds_is_answered_without_the_disk() {
+async fn only_witnessed_requests_skip_the_disk() {
     let pair = Pair::new();
     let held = pair.begin(1..=2);
     let note = pair.send_note();
@@ -63,7 +63,7 @@ async fn only_a_request_that_a_witness_holds_is_answered_without_the_disk() {
 }
 
 #[tokio::test]
-async fn a_change_waits_for_the_disk_although_a_witness_holds_it() {
+async fn witnessed_write_still_waits_for_disk() {
     let pair = Pair::new();
     let change = pair.begin(1..=1).remove(0);
     pair.send_note();
@@ -72,7 +72,7 @@ async fn a_change_waits_for_the_disk_although_a_witness_holds_it() {
 }
 
 #[tokio::test]
-async fn a_witness_that_stops_takes_no_more_notes_and_writes_those_that_it_holds() {
+async fn stopping_witness_rejects_and_persists_notes() {
     let pair = Pair::new();
     pair.begin(1..=1);
     let note = pair.send_note();
@@ -84,7 +84,7 @@ async fn a_witness_that_stops_takes_no_more_notes_and_writes_those_that_it_holds
 }
 
 #[tokio::test]
-async fn a_witness_records_the_requests_of_a_node_that_has_stopped() {
+async fn witness_records_requests_of_stopped_node() {
     let pair = Pair::new();
     pair.begin(1..=2);
     pair.send_note();
@@ -97,7 +97,7 @@ async fn a_witness_records_the_requests_of_a_node_that_has_stopped() {
 }
 
 #[tokio::test]
-async fn a_witness_forgets_what_the_disk_of_the_node_has_and_not_what_an_earlier_start_has_lost() {
+async fn witness_discards_only_durable_notes() {
     let mut pair = Pair::new();
     pair.begin(1..=1);
     pair.send_note();
@@ -115,7 +115,7 @@ async fn a_witness_forgets_what_the_disk_of_the_node_has_and_not_what_an_earlier
 }
 
 #[tokio::test]
-async fn a_witness_records_no_request_whose_end_it_has_copied_and_keeps_the_others_over_its_own_stop() {
+async fn witness_persists_only_unresolved_intents() {
     let pair = Pair::new();
     pair.begin(1..=4);
     pair.node.withdraw(&read(4).request_id);
@@ -130,7 +130,7 @@ async fn a_witness_records_no_request_whose_end_it_has_copied_and_keeps_the_othe
 }
 
 #[tokio::test]
-async fn a_witness_refuses_what_it_cannot_hold() {
+async fn witness_rejects_notes_it_cannot_hold() {
     let pair = Pair::new();
     pair.begin(1..=500);
     let (note, _) = pair.node.note().unwrap();

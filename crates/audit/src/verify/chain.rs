@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn run_that_is_archived_during_verification_may_repeat_records_but_not_change_them() {
+    fn concurrent_archiving_cannot_hide_changes() {
         let expected = Expected { this: NodeId(1), anchors: &[], cutoff: Timestamp::ZERO, may_lag: &|_| false };
         for (merged, is_intact) in [(["a", "b", "c"], true), (["a", "x", "c"], false)] {
             let mut chain = Chain::new(NodeId(1), &expected, Vec::new(), None);

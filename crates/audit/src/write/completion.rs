@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_requests_learn_the_fate_even_if_the_first_one_has_left() {
+    fn all_waiters_wake_if_first_is_dropped() {
         let promise = Promise::default();
         let fate = promise.fate();
         let mut context = Context::from_waker(Waker::noop());

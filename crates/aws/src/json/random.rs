@@ -87,12 +87,12 @@ fn read_as_everything(body: &[u8]) {
 
 proptest! {
     #[test]
-    fn no_soup_of_json_panics(parts in prop::collection::vec(part(), 0..24)) {
+    fn random_json_fragments_never_panic(parts in prop::collection::vec(part(), 0..24)) {
         read_as_everything(parts.concat().as_bytes());
     }
 
     #[test]
-    fn no_json_panics_whole_cut_or_with_a_changed_byte(value in value(), at in any::<prop::sample::Index>(), byte in any::<u8>()) {
+    fn truncated_or_mutated_json_never_panics(value in value(), at in any::<prop::sample::Index>(), byte in any::<u8>()) {
         let mut body = value.to_string().into_bytes();
         read_as_everything(&body);
         let at = at.index(body.len());
@@ -102,7 +102,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_panic(body in prop::collection::vec(any::<u8>(), 0..256)) {
+    fn random_bytes_never_panic(body in prop::collection::vec(any::<u8>(), 0..256)) {
         read_as_everything(&body);
     }
 }

@@ -63,7 +63,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_string_is_read_as_serde_json_reads_it(text in any::<String>(), ascii in any::<bool>()) {
+        fn unescaping_matches_serde_json(text in any::<String>(), ascii in any::<bool>()) {
             let mut raw = serde_json::to_string(&text).unwrap();
             if ascii {
                 raw = raw.chars().map(|c| if c.is_ascii() { c.to_string() } else {
@@ -74,7 +74,7 @@ mod tests {
         }
 
         #[test]
-        fn what_serde_json_refuses_is_refused(inner in "([a\u{e9}\"]|\\\\[\"\\\\/bfnrtux]|\\\\u[dD][89a-f][0-9a-f]{2}|\\\\u[0-9a-g+]{0,4}){0,6}") {
+        fn rejects_what_serde_json_rejects(inner in "([a\u{e9}\"]|\\\\[\"\\\\/bfnrtux]|\\\\u[dD][89a-f][0-9a-f]{2}|\\\\u[0-9a-g+]{0,4}){0,6}") {
             let raw = format!("\"{inner}\"");
             let expected = serde_json::from_str::<String>(&raw).ok();
             // The parser that delimits the raw text already rules out an unescaped inner quote.
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn other_json_is_no_string() {
+    fn non_string_json_is_rejected() {
         for raw in [
             "",
             "\"",

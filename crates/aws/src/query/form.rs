@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn the_operation_is_found_whatever_else_is_wrong() {
+    fn operation_is_found_despite_other_errors() {
         let found = named(b"X=%&&Action=CreateUser&%ff=1&Version=2010-05-08").unwrap();
         assert_eq!((found.action.as_str(), found.version.as_str()), ("CreateUser", "2010-05-08"));
         for form in [
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn members_lists_and_structures_are_read() {
+    fn scalars_lists_and_structures_are_decoded() {
         let form = b"Action=CreateUser&Version=2010-05-08&UserName=%C3%A9+%2B%26&Path=%2Fa%2F\
                      &Tags.member.2.Key=b&Tags.member.10.Key=j&Tags.member.1.Key=a&Tags.member.1.Value=";
         let input = decode::<CreateUserInput>(form).unwrap();
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_form_of_the_api_is_refused_without_an_echo() {
+    fn invalid_form_is_rejected_without_echo() {
         for form in [
             &b"UserName=leak%"[..],
             b"UserName=leak%4",
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn forms_are_bounded_in_parameters_and_depth() {
+    fn parameter_count_and_depth_are_bounded() {
         let tags = |count: usize| (1..=count).map(|n| format!("Tags.member.{n}.Key=k")).collect::<Vec<_>>().join("&");
         assert!(decode::<CreateUserInput>(tags(limits::FORM_PARAMETERS).as_bytes()).is_ok());
         assert!(refusal::<CreateUserInput>(tags(10_000).as_bytes()).contains("parameters"));

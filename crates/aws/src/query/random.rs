@@ -44,12 +44,12 @@ fn form() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn a_form_is_an_input_or_a_refusal(form in form()) {
+    fn arbitrary_form_is_decoded_or_rejected(form in form()) {
         crate::fuzz::form(&form);
     }
 
     #[test]
-    fn every_text_comes_out_as_it_went_in(text in any::<String>()) {
+    fn percent_encoded_text_round_trips(text in any::<String>()) {
         let encoded = percent_encoding::utf8_percent_encode(&text, percent_encoding::NON_ALPHANUMERIC);
         let input = decode::<CreateUserInput>(format!("UserName={encoded}").as_bytes()).unwrap();
         prop_assert_eq!(input.user_name, Some(text));

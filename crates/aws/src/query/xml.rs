@@ -157,13 +157,13 @@ mod tests {
     }
 
     #[test]
-    fn a_document_grows_without_losing_anything() {
+    fn buffer_growth_preserves_content() {
         let text = "0123456789".repeat(1_000);
         assert_eq!(written(&text), format!("<E>{text}</E>"));
     }
 
     #[test]
-    fn texts_cannot_leave_their_element() {
+    fn text_is_escaped() {
         assert_eq!(
             written(&"<!ENTITY x \"&y;\">]]>'".to_owned()),
             "<E>&lt;!ENTITY x &quot;&amp;y;&quot;&gt;]]&gt;&#39;</E>"
@@ -177,14 +177,14 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_whole_seconds() {
+    fn timestamps_use_whole_seconds() {
         assert_eq!(written(&Timestamp::from_millis(1_440_938_160_999)), "<E>2015-08-30T12:36:00Z</E>");
         assert_eq!(written(&Timestamp::ZERO), "<E>1970-01-01T00:00:00Z</E>");
         assert!(written(&Timestamp::from_millis(u64::MAX)).starts_with("<E>9999-12-"));
     }
 
     #[test]
-    fn lists_are_there_when_empty_and_absent_members_are_not() {
+    fn empty_lists_are_written_absent_fields_omitted() {
         assert_eq!(written(&Vec::<String>::new()), "<E></E>");
         assert_eq!(written(&vec!["a", "b"]), "<E><member>a</member><member>b</member></E>");
         assert_eq!(written(&None::<String>), "");

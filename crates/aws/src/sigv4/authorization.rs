@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_come_in_any_order_with_or_without_spaces() {
+    fn parameter_order_and_spacing_are_flexible() {
         let spaced = header("AKID/20150830/us-east-1/sts/aws4_request", "host;x-amz-date", SIGNATURE);
         let shuffled = format!(
             "AWS4-HMAC-SHA256   Signature={SIGNATURE},SignedHeaders=host;x-amz-date,Credential=AKID/20150830/us-east-1/sts/aws4_request"
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_headers_are_refused_without_an_echo() {
+    fn malformed_headers_are_rejected_without_echo() {
         use ErrorCode::{IncompleteSignature, InvalidSignature};
         let credential = "AKIDLEAK/20150830/us-east-1/sts/aws4_request";
         let upper = SIGNATURE.to_uppercase();

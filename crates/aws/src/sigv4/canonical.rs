@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_resolved_and_encoded_twice() {
+    fn paths_are_normalized_and_double_encoded() {
         for (path, canonical) in [
             ("", "/"),
             ("/", "/"),
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn queries_are_sorted_by_their_encoded_form() {
+    fn query_is_sorted_after_encoding() {
         for (query, canonical) in [
             ("", ""),
             ("&", ""),

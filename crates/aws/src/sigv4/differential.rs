@@ -105,7 +105,7 @@ fn mutate(head: &mut Parts, body: &mut Vec<u8>, which: usize, at: usize) {
 
 proptest! {
     #[test]
-    fn what_aws_signs_is_accepted_and_any_change_to_it_is_not(draft in draft(), which in 0_usize..16, at in any::<usize>()) {
+    fn signed_request_verifies_until_mutated(draft in draft(), which in 0_usize..16, at in any::<usize>()) {
         let mut head = draft.signed("us-east-1", "secretsmanager");
         prop_assert_eq!(verify(&head, &draft.body), Ok(()));
 
@@ -117,7 +117,7 @@ proptest! {
     }
 
     #[test]
-    fn every_digit_of_the_signature_counts(at in 0_usize..64) {
+    fn every_signature_digit_is_checked(at in 0_usize..64) {
         let draft = Draft::usual();
         let mut head = draft.signed("us-east-1", "secretsmanager");
         let mut header = head.headers["authorization"].as_bytes().to_vec();
@@ -129,7 +129,7 @@ proptest! {
 }
 
 #[test]
-fn the_authority_of_http2_stands_for_the_host() {
+fn http2_authority_replaces_host() {
     let draft = Draft::usual();
     let mut head = draft.signed("us-east-1", "secretsmanager");
     head.headers.remove("host");
@@ -141,7 +141,7 @@ fn the_authority_of_http2_stands_for_the_host() {
 }
 
 #[test]
-fn the_scope_must_be_one_of_ours() {
+fn foreign_credential_scope_is_rejected() {
     let draft = Draft::usual();
     let message = |region, service| verify(&draft.signed(region, service), &draft.body).unwrap_err();
     for (region, service, text) in [
@@ -155,7 +155,7 @@ fn the_scope_must_be_one_of_ours() {
 }
 
 #[test]
-fn the_day_of_the_scope_is_the_day_of_the_date() {
+fn scope_date_must_match_request_date() {
     let draft = Draft::usual();
     let mut head = draft.signed("us-east-1", "secretsmanager");
     let header = head.headers["authorization"].to_str().unwrap().replace("20240924", "20240923");
@@ -166,7 +166,7 @@ fn the_day_of_the_scope_is_the_day_of_the_date() {
 }
 
 #[test]
-fn headers_that_mean_something_must_be_signed() {
+fn meaningful_headers_must_be_signed() {
     let draft = Draft::usual();
     for name in ["x-amz-security-token", "x-amz-meta-x"] {
         let mut head = draft.signed("us-east-1", "secretsmanager");
@@ -183,7 +183,7 @@ fn headers_that_mean_something_must_be_signed() {
 }
 
 #[test]
-fn a_claimed_payload_hash_must_be_the_payloads() {
+fn claimed_payload_hash_must_match_body() {
     let mut draft = Draft::usual();
     for (claimed, accepted) in [
         ("c9fbb9a7ca10a3dd6e36a68ea1c8a95ee79d7d0c0b5ba1ec1da3a39c7eeee0a1".to_owned(), false),
@@ -199,7 +199,7 @@ fn a_claimed_payload_hash_must_be_the_payloads() {
 }
 
 #[test]
-fn signatures_in_the_query_are_refused() {
+fn presigned_urls_are_rejected() {
     let mut draft = Draft::usual();
     for query in ["X-Amz-Algorithm=AWS4-HMAC-SHA256", "X-Amz-Date=20240924T111811Z&X-Amz-Signature=00"] {
         draft.target = format!("/?{query}");
@@ -211,7 +211,7 @@ fn signatures_in_the_query_are_refused() {
 }
 
 #[test]
-fn absent_and_repeated_authorizations_have_their_own_answers() {
+fn missing_and_duplicate_authorization_errors_differ() {
     let draft = Draft::usual();
     let mut head = draft.signed("us-east-1", "secretsmanager");
     let header = head.headers["authorization"].clone();
@@ -223,7 +223,7 @@ fn absent_and_repeated_authorizations_have_their_own_answers() {
 }
 
 #[test]
-fn a_token_is_covered_and_handed_on() {
+fn session_token_is_signed_and_exposed() {
     let draft = Draft::usual();
     let head = draft.signed("us-east-1", "secretsmanager");
     let keys = Arc::new(SigningKeys::new());
@@ -248,7 +248,7 @@ fn a_token_is_covered_and_handed_on() {
 }
 
 #[test]
-fn a_changed_secret_counts_at_once() {
+fn changed_secret_takes_effect_immediately() {
     let draft = Draft::usual();
     let head = draft.signed("us-east-1", "secretsmanager");
     let keys = Arc::new(SigningKeys::new());

@@ -36,7 +36,7 @@ fn date() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn no_headers_panic(
+    fn arbitrary_headers_never_panic(
         authorization in authorization(),
         date in date(),
         other in prop::collection::vec(("(x-amz-)?[a-z]{1,4}", prop::collection::vec(0x20_u8..=0xff, 0..12)), 0..4),
@@ -64,7 +64,7 @@ proptest! {
     }
 
     #[test]
-    fn no_changed_byte_of_a_signed_request_panics(
+    fn corrupted_header_byte_never_panics(
         which in any::<prop::sample::Index>(),
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn both_headers_and_both_forms_are_read() {
+    fn parses_both_headers_and_formats() {
         for headers in [
             [("x-amz-date", "20150830T123600Z")].as_slice(),
             &[("x-amz-date", "20150830T123600Z"), ("date", "Sun, 30 Aug 2015 12:00:00 GMT")],
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn other_dates_are_refused() {
+    fn malformed_dates_are_rejected() {
         let texts = [
             "",
             "2015-08-30T12:36:00Z",
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn fifteen_minutes_either_way_are_the_limit() {
+    fn clock_skew_limit_is_fifteen_minutes() {
         let date = read(&[("x-amz-date", "20150830T123600Z")]).unwrap();
         let window = 15 * 60_000;
         for now in [AT - window, AT, AT + window] {

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_secret_is_never_served_from_the_cache() {
+    fn changed_secret_bypasses_cache() {
         let keys = SigningKeys::new();
         let before = keys.key(name("AKID", 7, b"20150830"), b"old");
         let cached = keys.key(name("AKID", 7, b"20150830"), b"ignored: the same change");
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_day_forgets_the_keys_of_the_day_before() {
+    fn new_day_clears_cache() {
         let keys = SigningKeys::new();
         keys.key(name("AKIDA", 1, b"20150830"), b"a");
         keys.key(name("AKIDB", 1, b"20150830"), b"b");
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cache_is_bounded() {
+    fn cache_is_bounded() {
         let keys = SigningKeys::new();
         let count = u64::try_from(limits::SIGNING_KEYS).unwrap() + 10;
         for changed_at in 0..count {

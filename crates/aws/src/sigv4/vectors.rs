@@ -95,7 +95,7 @@ fn signed_headers(vector: &Vector) -> Vec<&str> {
 }
 
 #[test]
-fn canonical_requests_are_those_of_the_suite() {
+fn canonical_requests_match_suite() {
     for vector in vectors() {
         let parsed = Parsed::new(&vector);
         let made = canonical_request(&parsed.received(), &signed_headers(&vector), &hex_sha256(&parsed.body));
@@ -104,7 +104,7 @@ fn canonical_requests_are_those_of_the_suite() {
 }
 
 #[test]
-fn strings_to_sign_are_those_of_the_suite() {
+fn strings_to_sign_match_suite() {
     for vector in vectors() {
         let canonical = vector.canonical_request.as_bytes();
         let made = string_to_sign(b"20150830T123600Z", b"20150830", "us-east-1", "service", canonical);
@@ -113,7 +113,7 @@ fn strings_to_sign_are_those_of_the_suite() {
 }
 
 #[test]
-fn authorizations_of_the_suite_are_accepted_or_refused_as_listed() {
+fn suite_signatures_verify_as_expected() {
     for vector in vectors() {
         let refused = REFUSED.iter().find(|(name, _)| *name == vector.name).map(|(_, code)| *code);
         let result = Parsed::new(&vector).verify(Some((SECRET, 1)));
@@ -122,7 +122,7 @@ fn authorizations_of_the_suite_are_accepted_or_refused_as_listed() {
 }
 
 #[test]
-fn no_authorization_of_the_suite_fits_another_secret_or_no_key() {
+fn suite_signatures_fail_without_correct_secret() {
     for vector in vectors() {
         let parsed = Parsed::new(&vector);
         let wrong = parsed.verify(Some((b"wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEZ", 1))).unwrap_err();

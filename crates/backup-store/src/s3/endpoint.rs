@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn bucket_is_in_the_host_where_the_aws_sdks_put_it() {
+    fn addressing_style_matches_aws_sdks() {
         for (bucket, endpoint, style, expected) in [
             ("backup", None, Auto, "https://backup.s3.us-east-1.amazonaws.com/key"),
             ("backup", None, Path, "https://s3.us-east-1.amazonaws.com/backup/key"),

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn buffer_is_bounded_and_the_error_names_the_store() {
+    async fn slow_store_fails_when_buffer_is_full() {
         let error = parts().during::<()>(std::future::pending()).await.unwrap_err();
         assert!(error.to_string().starts_with("the store at https://store.test is too slow"), "{error}");
     }

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_listing_is_taken_apart() {
+    fn listing_is_parsed() {
         let listing = "<?xml version=\"1.0\"?>\n<ListBucketResult xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">\
                        <Name>backup</Name><IsTruncated>false</IsTruncated><Contents><Key>a&amp;b&#x2F;c</Key>\
                        <ETag>&quot;1&quot;</ETag></Contents><Contents><Key>d</Key><Owner/></Contents>\
@@ -127,14 +127,14 @@ mod tests {
     }
 
     #[test]
-    fn elements_are_limited() {
+    fn element_count_is_limited() {
         let document = |count| format!("<a>{}</a>", "<b/>".repeat(count));
         assert!(elements(&document(MAX_ELEMENTS - 1)).is_some());
         assert!(elements(&document(MAX_ELEMENTS)).is_none());
     }
 
     #[test]
-    fn a_refusal_is_told_in_the_words_of_the_store() {
+    fn error_includes_store_code_and_message() {
         let answer = b"<Error><Code>AccessDenied</Code><Message>Access \ndenied.</Message></Error>";
         let refused = refusal(StatusCode::FORBIDDEN, answer);
         assert!(refused.is_locked());

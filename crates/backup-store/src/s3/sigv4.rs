@@ -113,7 +113,7 @@ mod tests {
 
     /// The examples are from "Authenticating Requests: Using the Authorization Header" in the Amazon S3 documentation.
     #[test]
-    fn signatures_are_those_of_awss_examples() {
+    fn signatures_match_aws_examples() {
         let credentials = Credentials {
             access_key_id: "AKIAIOSFODNN7EXAMPLE".to_owned(),
             secret_access_key: Zeroizing::new("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY".to_owned()),
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_objects_are_encoded_once() {
+    fn object_keys_are_encoded_once() {
         assert_eq!(encoded("/a b/ü~$.x", true), "/a%20b/%C3%BC~%24.x");
         assert_eq!(encoded("a/b=", false), "a%2Fb%3D");
     }

@@ -124,7 +124,7 @@ async fn failed_upload_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn completed_upload_with_a_lost_response_is_verified() {
+async fn upload_with_lost_response_is_verified() {
     for times in [1, u32::MAX] {
         let lose_response = |request: &Request, state: &mut State| {
             state.serve(request);
@@ -136,7 +136,7 @@ async fn completed_upload_with_a_lost_response_is_verified() {
 }
 
 #[tokio::test]
-async fn corrupt_upload_is_removed_without_touching_older_versions() {
+async fn corrupt_upload_cleanup_keeps_older_versions() {
     let fake = Fake::start(|request, state| {
         let is_second = request.operation() == "GetObject" && state.versions.len() == 2;
         is_second.then(|| Response::new(200, "garbage"))
@@ -153,7 +153,7 @@ async fn corrupt_upload_is_removed_without_touching_older_versions() {
 }
 
 #[tokio::test]
-async fn failed_read_back_does_not_delete_the_only_copy_of_a_backup() {
+async fn failed_read_back_keeps_only_copy() {
     let fake = failing("GetObject", ATTEMPTS, |_, _| Response::new(503, "")).await;
     fake.state().write("prod/conclave-7f7f7f7f-e1-i1.backup", Some(b"earlier".to_vec()));
     assert!(matches!(put(&fake.store(), 1).await, Err(PlaceError::Unverified { .. })));
@@ -171,14 +171,14 @@ async fn download_resumes_after_every_reset() {
 }
 
 #[tokio::test]
-async fn download_resumes_from_a_store_that_ignores_ranges() {
+async fn download_resumes_without_range_support() {
     let mut lengths = [3, 2, 10].into_iter();
     let fake = Fake::start(move |_, _| Some(Response::new(200, "0123456789").cut_after(lengths.next()?))).await;
     assert_eq!(download(&fake, "key").await.unwrap(), b"0123456789");
 }
 
 #[tokio::test]
-async fn download_fails_if_the_object_changes_or_nothing_arrives() {
+async fn download_fails_on_change_or_no_progress() {
     let fake = failing("GetObject", 1, |request, state| {
         let response = state.serve(request).cut_after(1);
         state.write("key", Some(b"new".to_vec()));
@@ -222,7 +222,7 @@ async fn retention_does_not_hide_locked_backups() {
 }
 
 #[tokio::test]
-async fn retention_tries_only_the_oldest_of_many_locked_backups() {
+async fn retention_limits_attempts_on_locked_backups() {
     let fake = healthy().await;
     fake.state().is_versioned = true;
     fake.state().is_locked = true;
@@ -235,7 +235,7 @@ async fn retention_tries_only_the_oldest_of_many_locked_backups() {
 }
 
 #[tokio::test]
-async fn backup_behind_a_delete_marker_is_listed_read_and_deleted() {
+async fn backup_behind_delete_marker_is_accessible() {
     let fake = healthy().await;
     fake.state().is_versioned = true;
     for index in 1..=4 {
@@ -251,7 +251,7 @@ async fn backup_behind_a_delete_marker_is_listed_read_and_deleted() {
 }
 
 #[tokio::test]
-async fn versions_that_cannot_be_listed_are_reported() {
+async fn unlistable_versions_are_reported() {
     let unlisted = async |fake: Fake| bucket(&fake.store()).unlisted_versions().await;
     let responding = |status, body| Fake::start(move |_, _| Some(Response::new(status, body)));
     assert_eq!(unlisted(healthy().await).await.unwrap(), None);
@@ -262,7 +262,7 @@ async fn versions_that_cannot_be_listed_are_reported() {
 }
 
 #[tokio::test]
-async fn malformed_listing_is_not_an_empty_one() {
+async fn malformed_listing_is_an_error() {
     for page in [
         "<html><body>Sign in</body></html>",
         "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>",
@@ -310,7 +310,7 @@ async fn redirect_to_another_host_is_not_followed() {
 }
 
 #[tokio::test]
-async fn virtual_hosted_bucket_is_reached_through_a_proxy() {
+async fn virtual_hosted_bucket_works_through_proxy() {
     let fake = healthy().await;
     let store = Store {
         endpoint: Some("http://store.test".to_owned()),
@@ -323,7 +323,7 @@ async fn virtual_hosted_bucket_is_reached_through_a_proxy() {
 }
 
 #[tokio::test]
-async fn refusal_of_an_unsigned_request_says_so() {
+async fn denied_unsigned_request_explains_cause() {
     let fake = Fake::start(|_, _| Some(Response::error(403, "AccessDenied"))).await;
     let bucket = Bucket::new("s3://backup", &fake.store(), None, Arc::new(|_, _| true)).unwrap();
     assert!(bucket.objects("").await.unwrap_err().to_string().contains("unsigned"));

@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_of_all_kills() {
+    fn summary_covers_all_kills() {
         assert_eq!(median(vec![9.0, 1.0, 4.0]), 4.0);
         assert_eq!(median(vec![9.0, 1.0, 4.0, 5.0]), 4.5);
         assert_eq!(most(vec![9.0, 1.0, 10.0]), 10.0);

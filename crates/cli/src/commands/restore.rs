@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_has_minutes_and_an_offset() {
+    fn timestamp_requires_minutes_and_offset() {
         let at = Timestamp::from_millis(1_798_077_600_000);
         for text in ["2026-12-24T02:00Z", "2026-12-24T02:00:00Z", "2026-12-24T03:00+01:00"] {
             assert_eq!(moment(text), Ok(at), "{text}");

@@ -397,7 +397,7 @@ pub(crate) mod tests {
         [(ENDPOINTS, "dev:1"), (CA, "/dev/ca"), (CERTIFICATE, "/dev/cert"), (KEY, "/dev/key")];
 
     #[test]
-    fn the_first_place_that_names_a_cluster_counts() {
+    fn cluster_sources_follow_precedence() {
         let endpoints = |home: &Home, options: ConnectionOptions| home.connection(options).endpoints;
         let none = ConnectionOptions::default;
         let prod = || ConnectionOptions { cluster: Some("prod".to_owned()), ..none() };
@@ -430,7 +430,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn an_access_key_is_enough_where_there_is_no_certificate() {
+    fn access_key_suffices_without_certificate() {
         let aws = [
             ("AWS_ENDPOINT_URL", "https://node-1:7400"),
             ("AWS_CA_BUNDLE", "/aws/ca"),
@@ -448,7 +448,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_what_is_missing_is_named() {
+    fn error_lists_only_missing_settings() {
         let without = |name: &str| {
             let variables: Vec<_> = DEV.into_iter().filter(|(variable, _)| *variable != name).collect();
             let connection = Home::new(&variables).connection(ConnectionOptions::default());
@@ -464,7 +464,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_is_empty_counts_as_not_given() {
+    fn empty_values_are_treated_as_unset() {
         let home = Home::new(&[&DEV[..], &[(REGION, "")]].concat());
         let empty = ConnectionOptions { region: Some(String::new()), ca: Some(PathBuf::new()), ..Default::default() };
         let connection = home.connection(empty);

@@ -156,7 +156,7 @@ mod tests {
     use crate::connection::tests::Home;
 
     #[test]
-    fn a_cluster_is_remembered_until_it_is_forgotten() {
+    fn saved_cluster_persists_until_deleted() {
         Home::new(&[("XDG_CONFIG_HOME", "relative")]).with(|environment| {
             let cluster = Remembered {
                 endpoints: "a:1,b:1".to_owned(),

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn characters_of_other_programs_are_named_with_their_line() {
+    fn foreign_characters_are_reported_with_line() {
         let text = "{\n  \"Effect\": \"Allow\",\n  \"Sid\": \"read “all”, see https://x/#y\"\n}\n";
         assert_eq!(json_fault(text), None);
         for (from, to, line, what) in [
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn other_faults_are_told_by_the_parser() {
+    fn other_errors_use_parser_message() {
         assert_eq!(json_fault("-----BEGIN PUBLIC KEY-----\n").as_deref(), Some("it is PEM and not JSON"));
         assert_eq!(json_fault("\n").as_deref(), Some("it is empty"));
         for (text, what) in [("{\"a\": 1,}", "trailing comma"), ("{", "EOF"), ("{} {}", "trailing characters")] {

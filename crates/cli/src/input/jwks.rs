@@ -66,7 +66,7 @@ mod tests {
     const KEY: &str = r#"{"kty": "RSA", "kid": "1", "n": "AQAB-_", "e": "AQAB"}"#;
 
     #[test]
-    fn keys_are_taken_alone_and_in_a_list_however_they_were_saved() {
+    fn accepts_sets_arrays_and_single_keys() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("jwks.json");
         let wanted: Value = serde_json::from_str(&format!("{{\"keys\": [{KEY}]}}")).unwrap();
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_no_usable_key_is_told_what_it_is() {
+    fn unusable_jwks_error_explains_why() {
         for (text, why) in [
             (r#"{"issuer": "https://i", "jwks_uri": "https://i/keys"}"#.to_owned(), "--jwks-url https://i/keys"),
             ("-----BEGIN PUBLIC KEY-----\nAA\n-----END PUBLIC KEY-----\n".to_owned(), "PEM"),

@@ -45,7 +45,7 @@ mod tests {
     use crate::input::testing::saved_forms;
 
     #[test]
-    fn key_pair_is_read_in_any_encoding_and_errors_name_the_files() {
+    fn key_pair_loads_in_any_encoding() {
         let dir = tempfile::tempdir().unwrap();
         let (certificate, key) = (dir.path().join("a.pem"), dir.path().join("a.key"));
         let ca = CertificateAuthority::create("clients", SystemTime::now()).unwrap();

@@ -150,7 +150,7 @@ mod tests {
     const POLICY: &str = "{\"Statement\": {\n  \"Effect\": \"Deny\", \"Action\": \"*\", \"Resource\": \"*\"}}\r\n";
 
     #[test]
-    fn a_policy_is_read_from_wherever_it_stands_and_however_it_was_saved() {
+    fn reads_policy_from_any_source() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a policy.json");
         for form in saved_forms(POLICY) {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_policy_in_an_answer_of_aws_is_taken_as_it_was_stored() {
+    fn extracts_policy_from_aws_output() {
         for answer in [
             format!("{{\"UserName\": \"a\", \"PolicyName\": \"p\", \"PolicyDocument\": {POLICY}}}"),
             format!("{{\"PolicyVersion\": {{\"VersionId\": \"v1\", \"Document\": {POLICY}}}}}"),
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_policy_is_refused_with_the_reason() {
+    fn invalid_policy_error_explains_why() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("policy.json");
         std::fs::write(&path, POLICY.replacen("\"Deny\"", "“Deny”", 1)).unwrap();
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn character_that_iam_rejects_is_reported_with_its_line() {
+    fn non_latin1_error_reports_line() {
         let wide = POLICY.replace("Deny", "\u{ff24}eny");
         let error = format!("{:#}", policy_of(&wide).unwrap_err());
         assert!(error.contains("line 2 has a full-width character (U+FF24)"), "{error}");

@@ -37,7 +37,7 @@ mod tests {
     use crate::input::testing::saved_forms;
 
     #[test]
-    fn token_is_trimmed_and_other_content_is_named() {
+    fn token_is_trimmed_and_validated() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("token");
         for form in saved_forms("\n eyJ.hunter2.x \r\n\r\n") {

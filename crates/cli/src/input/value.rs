@@ -116,7 +116,7 @@ mod tests {
     use crate::parser::{Cli, Command};
 
     #[test]
-    fn a_value_that_is_too_long_stays_too_long_without_its_line_end() {
+    fn oversized_value_stays_oversized_after_trim() {
         let long = vec![b'x'; limits::SECRET_VALUE_BYTES * 2];
         assert_eq!(bounded(long.as_slice()).unwrap().len(), READ_BYTES);
         for at in [0, 1, 64, 100] {
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_stored_byte_for_byte_unless_its_line_end_is_to_go() {
+    fn value_is_unchanged_unless_trimmed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("value");
         let read = |value: &[u8], trim, binary| {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_person_does_not_see_is_warned_of() {
+    fn warns_only_about_invisible_bytes() {
         let warned = |value: &[u8]| additions(value).map(|warning| warning.contains("--trim")).collect::<Vec<_>>();
         for value in [&b"pw"[..], b"p w", b"-----BEGIN\nkey\n", b"{\n}\n"] {
             assert_eq!(warned(value), [false; 0], "{value:?}");
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_among_the_arguments_is_refused_with_the_reason() {
+    fn value_in_arguments_is_rejected() {
         for arguments in [
             &["secret", "create", "s", "hunter2"][..],
             &["secret", "put", "s", "--secret-string", "hunter2"],

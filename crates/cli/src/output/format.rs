@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_and_times_have_few_digits() {
+    fn sizes_and_durations_are_compact() {
         let sizes = [0, 999, 1_000, 9_950, 950_000_000, 1_100_000_000].map(size);
         assert_eq!(sizes, ["0 B", "999 B", "1.0 kB", "9.9 kB", "950 MB", "1.1 GB"]);
         assert_eq!([340, 41_900].map(|ms| time(Duration::from_millis(ms))), ["0.3 s", "41 s"]);

@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_as_wide_as_their_widest_cell() {
+    fn columns_fit_widest_cell() {
         let mut table = Table::new(["NAME", "CHANGED"]).with([["prod/db", "today"], ["ä", "a\x1b[2Jb\n"]]);
         let mut out = Vec::new();
         table.write(&mut out).unwrap();

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_keep_only_their_line_breaks_and_tabs() {
+    fn documents_keep_line_breaks_and_tabs() {
         assert_eq!(written(|out| write_document(out, "a\r\n\tb\rc\x1b")), "a\r\n\tb\nc\\u001b\n");
     }
 

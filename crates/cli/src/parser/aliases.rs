@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn options_of_aws_are_arguments_here() {
+    fn aws_options_map_to_positionals() {
         for line in [
             "conclave secret get --secret-id prod/db",
             "conclave secret get --version-stage AWSCURRENT --secret-id=prod/db",
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_alone_is_answered_with_the_whole_command() {
+    fn bare_subcommand_suggests_full_command() {
         let told = |line: &str| read(&words(line)).unwrap_err().to_string();
         for (line, command) in [
             ("conclave get prod/db", "`conclave secret get`"),

@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn every_example_is_one_of_its_command() {
+    fn examples_parse_as_their_command() {
         for (words, lines) in EXAMPLES {
             for line in *lines {
                 let arguments = arguments(line);
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn help_ends_with_the_options_that_all_commands_have() {
+    fn help_lists_global_options_last() {
         let mut command = command();
         command.build();
         let get = command.find_subcommand_mut("secret").unwrap().find_subcommand_mut("get").unwrap();

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_read_one_by_one_without_their_ends() {
+    fn line_endings_are_stripped() {
         let mut source = &b"first\r\nsecond\n\nlast"[..];
         let mut next = || from(&mut source).unwrap().map(|line| line.to_string());
         assert_eq!(next().as_deref(), Some("first"));
@@ -167,14 +167,14 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_not_utf8_is_refused_and_not_repeated() {
+    fn invalid_utf8_is_rejected_without_echo() {
         for line in [&b"p\xe4ss\n"[..], b"\xff\xfep\0a\0s\0s\0\n\0"] {
             assert_eq!(from(line).unwrap_err().to_string(), "stdin is not UTF-8 text: save the file as UTF-8");
         }
     }
 
     #[test]
-    fn the_shortest_passphrase_is_the_one_that_keyrings_take() {
+    fn minimum_passphrase_length_matches_keyring() {
         let takes = |bytes: usize| {
             let passphrase = Zeroizing::new(vec![b'x'; bytes]);
             let provider = Passphrase::new(Passphrase::draw_id(), passphrase, PassphraseCost::FLOOR).unwrap();
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn invisible_parts_of_a_passphrase_are_reported() {
+    fn invisible_passphrase_characters_are_reported() {
         assert_eq!(invisible_addition("correct horse"), None);
         for (passphrase, cause) in [("\u{feff}pass", "byte-order"), ("p\0a\0", "UTF-16"), ("pass ", "space")] {
             assert!(invisible_addition(passphrase).unwrap().contains(cause), "{passphrase:?}");

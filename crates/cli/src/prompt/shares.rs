@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn prompts_count_to_the_threshold_and_slips_are_named() {
+    fn prompts_count_shares_and_report_mistakes() {
         use key_service::RootKeyProvider;
         let ((one, of_one), (_, of_other)) = (dealt(), dealt());
         let mut shares = Shares::of([one.id(), "keyfile-0011223344556677"]);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn two_sets_are_counted_by_themselves() {
+    fn sets_are_counted_separately() {
         let ((_, of_one), (_, of_other)) = (dealt(), dealt());
         let mut shares = Shares::of([]);
         for share in [&of_one[0], &of_other[0], &of_other[1]] {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_line_ends_piped_shares_only_after_a_complete_set() {
+    fn empty_line_ends_input_after_complete_set() {
         let (_, dealt) = dealt();
         let text = format!("\u{feff}\r\n{}\r\n \r\n{}\r\n\r\nnew passphrase", *dealt[0], *dealt[1]);
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_corrected_as_terminals_do() {
+    fn line_editing_keys_work() {
         for (keys, line) in [
             (&b"abc\ndef"[..], Some("abc")),
             (b"\n", Some("")),
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_taken_whole_is_refused() {
+    fn overlong_or_invalid_line_is_rejected() {
         assert!(typed(b"123456789\n").unwrap_err().to_string().contains("more than 8 bytes"));
         assert!(typed(b"\xff\n").unwrap_err().to_string().contains("not UTF-8"));
     }

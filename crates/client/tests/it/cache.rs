@@ -25,7 +25,7 @@ async fn until(mut holds: impl FnMut() -> bool) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_kept_value_costs_one_request_until_it_changes() {
+async fn cached_value_is_fetched_once_until_changed() {
     let cluster = TestCluster::default();
     cluster.put("prod/db", "one");
     let client = cluster.client();
@@ -44,7 +44,7 @@ async fn a_kept_value_costs_one_request_until_it_changes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_handle_hears_of_a_change_that_came_before_it_asked() {
+async fn every_handle_sees_earlier_change() {
     let cluster = TestCluster::default();
     cluster.put("prod/db", "one");
     let client = cluster.client();
@@ -57,7 +57,7 @@ async fn every_handle_hears_of_a_change_that_came_before_it_asked() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_value_is_served_no_more_not_even_in_an_outage() {
+async fn rejected_value_is_not_served_during_outage() {
     let cluster = TestCluster::default();
     cluster.put("prod/db", "one");
     let db = cluster.client().cached("prod/db").await.unwrap();
@@ -77,7 +77,7 @@ async fn a_refused_value_is_served_no_more_not_even_in_an_outage() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_value_that_may_not_be_read_any_more_is_dropped_when_the_watch_says_so_and_comes_back() {
+async fn watch_drops_and_restores_unreadable_value() {
     let cluster = TestCluster::default();
     cluster.put("prod/db", "one");
     let db = cluster.client().cached("prod/db").await.unwrap();
@@ -94,7 +94,7 @@ async fn a_value_that_may_not_be_read_any_more_is_dropped_when_the_watch_says_so
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_value_that_nobody_uses_is_asked_for_no_more() {
+async fn unused_value_is_no_longer_polled() {
     let cluster = TestCluster::default();
     cluster.put("prod/db", "one");
     cluster.put("prod/api", "two");
@@ -121,7 +121,7 @@ async fn a_value_that_nobody_uses_is_asked_for_no_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_leaves_the_last_value_and_says_so() {
+async fn outage_serves_last_value_as_stale() {
     let cluster = TestCluster::default();
     cluster.put("prod/db", "one");
     let client = cluster.client();
@@ -145,7 +145,7 @@ async fn an_outage_leaves_the_last_value_and_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refresh_asks_once_a_second_for_all_callers() {
+async fn refresh_is_coalesced_and_rate_limited() {
     let cluster = TestCluster::default();
     cluster.put("prod/db", "one");
     let db = cluster.client().cached("prod/db").await.unwrap();

@@ -23,7 +23,7 @@ fn write(pki: &Pki, folder: &Path, uris: &[&str], last_year: i32) {
 }
 
 #[tokio::test]
-async fn the_next_connection_has_the_renewed_certificate() {
+async fn new_connection_uses_renewed_certificate() {
     let (pki, folder) = (Pki::new(), tempfile::tempdir().unwrap());
     let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
     let client = client(&pki, folder.path(), &["spiffe://corp/old"], 4096, &[&first, &second]);
@@ -38,7 +38,7 @@ async fn the_next_connection_has_the_renewed_certificate() {
 }
 
 #[tokio::test]
-async fn a_certificate_that_nodes_refuse_is_named_with_its_file_and_nothing_was_done() {
+async fn rejected_certificate_error_names_file() {
     let (pki, folder) = (Pki::new(), tempfile::tempdir().unwrap());
     let node = Node::start(&pki, []).await;
     for (uris, last_year, fault) in [

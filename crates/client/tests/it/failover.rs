@@ -19,7 +19,7 @@ fn put() -> PutSecretValue {
 }
 
 #[tokio::test]
-async fn a_dead_endpoint_is_passed_over() {
+async fn dead_endpoint_is_skipped() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[dead(), node.address]).connect().unwrap();
@@ -30,7 +30,7 @@ async fn a_dead_endpoint_is_passed_over() {
 }
 
 #[tokio::test]
-async fn the_endpoint_that_answered_is_asked_first_the_next_time() {
+async fn last_successful_endpoint_is_preferred() {
     let pki = Pki::new();
     let (first, second) = (Node::start(&pki, [UNAVAILABLE]).await, Node::start(&pki, []).await);
     let client = pki.client(&[first.address, second.address]).connect().unwrap();
@@ -41,7 +41,7 @@ async fn the_endpoint_that_answered_is_asked_first_the_next_time() {
 }
 
 #[tokio::test]
-async fn a_read_is_repeated_when_the_node_does_not_serve() {
+async fn read_is_retried_when_unavailable() {
     let pki = Pki::new();
     let node = Node::start(&pki, [UNAVAILABLE, Say::Bare(Code::Unavailable), UNAVAILABLE]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -50,7 +50,7 @@ async fn a_read_is_repeated_when_the_node_does_not_serve() {
 }
 
 #[tokio::test]
-async fn a_write_of_unknown_outcome_is_repeated_with_the_same_token_and_value() {
+async fn retried_write_reuses_token_and_value() {
     let pki = Pki::new();
     let (first, second) = (Node::start(&pki, [UNKNOWN]).await, Node::start(&pki, [UNAVAILABLE]).await);
     let client = pki.client(&[first.address, second.address]).connect().unwrap();
@@ -71,7 +71,7 @@ async fn a_write_of_unknown_outcome_is_repeated_with_the_same_token_and_value() 
 }
 
 #[tokio::test]
-async fn an_update_is_repeated_only_when_it_carries_a_value() {
+async fn update_is_retried_only_with_value() {
     let pki = Pki::new();
     let node = Node::start(&pki, [UNKNOWN]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -88,7 +88,7 @@ async fn an_update_is_repeated_only_when_it_carries_a_value() {
 }
 
 #[tokio::test]
-async fn two_writes_have_two_tokens() {
+async fn each_write_gets_its_own_token() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -99,7 +99,7 @@ async fn two_writes_have_two_tokens() {
 }
 
 #[tokio::test]
-async fn a_write_without_a_token_is_not_repeated_when_it_may_have_been_done() {
+async fn tokenless_write_stops_on_unknown_outcome() {
     let pki = Pki::new();
     for say in [UNKNOWN, Say::Bare(Code::Unavailable), Say::Die] {
         let (first, second) = (Node::start(&pki, [UNAVAILABLE, say]).await, Node::start(&pki, [UNAVAILABLE]).await);
@@ -113,7 +113,7 @@ async fn a_write_without_a_token_is_not_repeated_when_it_may_have_been_done() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_final() {
+async fn rejection_is_not_retried() {
     let pki = Pki::new();
     let unrepeated = ErrorCode::ALL.iter().copied().filter(|code| {
         use ErrorCode::{KeyUnavailable, OutcomeUnknown, RequestTimeout, ServiceUnavailable, Throttling};
@@ -141,7 +141,7 @@ async fn a_refusal_is_final() {
 }
 
 #[tokio::test]
-async fn a_throttled_client_tries_again_and_then_says_so() {
+async fn throttling_is_retried_then_reported() {
     let pki = Pki::new();
     let node = Node::start(&pki, [THROTTLED, THROTTLED]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -161,7 +161,7 @@ async fn a_throttled_client_tries_again_and_then_says_so() {
 }
 
 #[tokio::test]
-async fn a_refusal_after_a_doubt_does_not_hide_the_doubt() {
+async fn rejection_does_not_mask_unknown_outcome() {
     let pki = Pki::new();
     let node = Node::start(&pki, [UNKNOWN, Say::Error(ErrorCode::AccessDenied)]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -184,7 +184,7 @@ async fn attempts_are_bounded() {
 }
 
 #[tokio::test]
-async fn a_node_that_dies_under_a_call_costs_a_read_and_a_write_with_a_token_nothing() {
+async fn idempotent_calls_survive_node_crash() {
     let pki = Pki::new();
     for _ in 0..2 {
         let (first, second) = (Node::start(&pki, [Say::Die]).await, Node::start(&pki, [Say::Die]).await);
@@ -197,7 +197,7 @@ async fn a_node_that_dies_under_a_call_costs_a_read_and_a_write_with_a_token_not
 }
 
 #[tokio::test]
-async fn the_deadline_ends_a_read_and_leaves_a_write_unknown() {
+async fn deadline_fails_read_and_leaves_write_unknown() {
     let pki = Pki::new();
     let node = Node::start(&pki, std::iter::repeat_n(Say::Nothing, 3)).await;
     let client = pki.client(&[node.address]).deadline(SOON).connect().unwrap();
@@ -216,7 +216,7 @@ async fn the_deadline_ends_a_read_and_leaves_a_write_unknown() {
 }
 
 #[tokio::test]
-async fn a_node_that_falls_silent_is_noticed_by_its_missing_pings() {
+async fn keepalive_detects_unresponsive_node() {
     let pki = Pki::new();
     let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
     let link = Link::to(&first).await;
@@ -229,7 +229,7 @@ async fn a_node_that_falls_silent_is_noticed_by_its_missing_pings() {
 }
 
 #[tokio::test]
-async fn a_server_of_another_authority_is_never_asked() {
+async fn untrusted_server_receives_no_request() {
     let node = Node::start(&Pki::new(), []).await;
     let client = Pki::new().client(&[node.address; 10]).connect().unwrap();
     let error = client.put_secret_value(put()).await.unwrap_err();
@@ -240,7 +240,7 @@ async fn a_server_of_another_authority_is_never_asked() {
 }
 
 #[tokio::test]
-async fn errors_hold_no_value() {
+async fn errors_contain_no_secret_value() {
     let pki = Pki::new();
     let node = Node::start(&pki, [Say::Error(ErrorCode::AccessDenied)]).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -249,7 +249,7 @@ async fn errors_hold_no_value() {
 }
 
 #[test]
-fn a_client_and_its_calls_may_move_between_threads() {
+fn client_and_futures_are_send() {
     fn moves<T: Send + Sync>() {}
     fn is_sent<T: Send>(_: T) {}
     moves::<Client>();
@@ -258,7 +258,7 @@ fn a_client_and_its_calls_may_move_between_threads() {
 }
 
 #[tokio::test]
-async fn response_of_a_node_is_reported_before_a_connection_error() {
+async fn node_response_outranks_connection_error() {
     let pki = Pki::new();
     let node = Node::start(&pki, [UNAVAILABLE, UNAVAILABLE]).await;
     // Ten endpoints use up the attempts, so that each call ends at a dead one.
@@ -273,7 +273,7 @@ async fn response_of_a_node_is_reported_before_a_connection_error() {
 }
 
 #[tokio::test]
-async fn unknown_outcome_is_reported_before_a_later_rejection() {
+async fn unknown_outcome_outranks_later_rejection() {
     let pki = Pki::new();
     let (first, second) = (Node::start(&pki, [UNKNOWN]).await, Node::start(&pki, [UNAVAILABLE]).await);
     let endpoints: Vec<_> = [first.address, second.address].into_iter().chain((0..8).map(|_| dead())).collect();

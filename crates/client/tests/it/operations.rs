@@ -15,7 +15,7 @@ fn created() -> SystemTime {
 }
 
 #[tokio::test]
-async fn a_secret_is_read_with_everything_about_its_version() {
+async fn read_returns_version_metadata() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -31,7 +31,7 @@ async fn a_secret_is_read_with_everything_about_its_version() {
 }
 
 #[tokio::test]
-async fn the_region_goes_with_every_call_and_only_if_one_is_given() {
+async fn region_is_sent_only_if_configured() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let in_region = pki.client(&[node.address]).region("eu-west-1").connect().unwrap();
@@ -43,7 +43,7 @@ async fn the_region_goes_with_every_call_and_only_if_one_is_given() {
 }
 
 #[tokio::test]
-async fn one_call_may_have_a_region_and_a_deadline_of_its_own() {
+async fn call_can_override_region_and_deadline() {
     let pki = Pki::new();
     let node = Node::start(&pki, [Say::Nothing]).await;
     let client = pki.client(&[node.address]).region("eu-west-1").connect().unwrap();
@@ -57,7 +57,7 @@ async fn one_call_may_have_a_region_and_a_deadline_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_batch_has_the_secrets_that_can_be_read_and_the_reasons_for_the_others() {
+async fn batch_returns_values_and_errors() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -75,7 +75,7 @@ async fn a_batch_has_the_secrets_that_can_be_read_and_the_reasons_for_the_others
 }
 
 #[tokio::test]
-async fn a_listing_goes_over_all_pages() {
+async fn listing_fetches_all_pages() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -95,7 +95,7 @@ async fn a_listing_goes_over_all_pages() {
 }
 
 #[tokio::test]
-async fn a_consistency_goes_with_reads_only_and_only_if_it_is_not_the_usual_one() {
+async fn only_relaxed_reads_send_consistency_header() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let max_age = Some(Duration::from_secs(5));
@@ -109,7 +109,7 @@ async fn a_consistency_goes_with_reads_only_and_only_if_it_is_not_the_usual_one(
 }
 
 #[tokio::test]
-async fn labels_are_only_sent_when_they_are_given() {
+async fn staging_labels_are_sent_only_if_set() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -122,7 +122,7 @@ async fn labels_are_only_sent_when_they_are_given() {
 }
 
 #[tokio::test]
-async fn descriptions_and_pages_come_back_typed() {
+async fn descriptions_and_pages_are_converted() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -139,7 +139,7 @@ async fn descriptions_and_pages_come_back_typed() {
 }
 
 #[tokio::test]
-async fn a_forced_delete_says_so() {
+async fn forced_delete_sends_flag() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -150,7 +150,7 @@ async fn a_forced_delete_says_so() {
 }
 
 #[tokio::test]
-async fn an_update_sends_what_it_was_given_and_a_token() {
+async fn update_sends_set_fields_and_token() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -166,7 +166,7 @@ async fn an_update_sends_what_it_was_given_and_a_token() {
 }
 
 #[tokio::test]
-async fn labels_versions_and_windows_are_named() {
+async fn stage_version_and_restore_requests_round_trip() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -191,7 +191,7 @@ async fn labels_versions_and_windows_are_named() {
 }
 
 #[tokio::test]
-async fn tags_go_out_as_pairs_and_as_keys() {
+async fn tag_sends_pairs_and_untag_sends_keys() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -200,7 +200,7 @@ async fn tags_go_out_as_pairs_and_as_keys() {
 }
 
 #[tokio::test]
-async fn a_password_comes_back_as_a_value() {
+async fn random_password_is_a_secret_value() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -224,7 +224,7 @@ async fn a_password_comes_back_as_a_value() {
 }
 
 #[tokio::test]
-async fn the_cluster_is_seen_with_its_unreachable_members() {
+async fn cluster_status_includes_unreachable_members() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();

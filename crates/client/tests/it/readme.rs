@@ -13,7 +13,7 @@ fn plain(text: &str) -> String {
 }
 
 #[test]
-fn the_examples_of_the_page_are_the_ones_below() {
+fn readme_examples_match_this_file() {
     let (page, here) = (include_str!("../../README.md"), plain(include_str!("readme.rs")));
     let blocks = page.split("```").skip(1).step_by(2);
     let examples: Vec<&str> = blocks.filter_map(|block| block.strip_prefix("rust\n")).collect();
@@ -24,7 +24,7 @@ fn the_examples_of_the_page_are_the_ones_below() {
 }
 
 #[tokio::test]
-async fn the_examples_run() -> Result<(), Box<dyn Error>> {
+async fn readme_examples_run() -> Result<(), Box<dyn Error>> {
     let cluster = TestCluster::default();
     cluster.put("prod/db", "hunter2");
     let client = cluster.client();

@@ -11,7 +11,7 @@ use crate::server::{ARN, Node, Say};
 const UNKNOWN: Say = Say::Error(ErrorCode::OutcomeUnknown);
 
 #[tokio::test]
-async fn regions_go_out_and_come_back_as_they_are() {
+async fn replica_regions_round_trip() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();
@@ -38,7 +38,7 @@ async fn regions_go_out_and_come_back_as_they_are() {
 }
 
 #[tokio::test]
-async fn only_a_harmless_replication_is_sent_again_when_its_outcome_is_unknown() {
+async fn only_idempotent_replication_is_retried() {
     let pki = Pki::new();
     let request = || ReplicateSecretToRegions::new("prod/db").region("eu-west-1");
 
@@ -57,7 +57,7 @@ async fn only_a_harmless_replication_is_sent_again_when_its_outcome_is_unknown()
 }
 
 #[tokio::test]
-async fn a_refusal_has_its_code() {
+async fn rejection_carries_error_code() {
     let pki = Pki::new();
     let node = Node::start(&pki, [Say::Error(ErrorCode::InvalidParameter)]).await;
     let client = pki.client(&[node.address]).connect().unwrap();

@@ -6,7 +6,7 @@ use crate::pki::Pki;
 use crate::server::{ARN, Node};
 
 #[tokio::test]
-async fn policies_go_out_and_come_back_as_they_are() {
+async fn resource_policies_round_trip() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();

@@ -6,7 +6,7 @@ use crate::pki::Pki;
 use crate::server::{ARN, Node};
 
 #[tokio::test]
-async fn a_rotation_is_named_by_its_token_and_can_be_cancelled() {
+async fn rotate_and_cancel_round_trip() {
     let pki = Pki::new();
     let node = Node::start(&pki, []).await;
     let client = pki.client(&[node.address]).connect().unwrap();

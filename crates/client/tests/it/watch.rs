@@ -39,7 +39,7 @@ fn client(pki: &Pki, nodes: &[&Node]) -> Client {
 }
 
 #[tokio::test]
-async fn a_watch_goes_on_at_another_node_behind_its_last_message() {
+async fn watch_resumes_on_another_node() {
     let pki = Pki::new();
     let (first, second) = (Node::start(&pki, []).await, Node::start(&pki, []).await);
     let mut watch = client(&pki, &[&first, &second]).watch("prod/db");
@@ -73,7 +73,7 @@ async fn a_watch_goes_on_at_another_node_behind_its_last_message() {
 }
 
 #[tokio::test]
-async fn a_refusal_ends_the_watch_and_an_outage_does_not() {
+async fn watch_ends_on_rejection_but_survives_outage() {
     let pki = Pki::new();
     let node = Node::start(&pki, [Say::Error(ErrorCode::AccessDenied)]).await;
     let mut watch = client(&pki, &[&node]).watch(WatchSecrets::default().prefix("prod/"));
@@ -87,7 +87,7 @@ async fn a_refusal_ends_the_watch_and_an_outage_does_not() {
 }
 
 #[tokio::test]
-async fn nodes_that_know_no_watches_are_passed_over_until_all_have_said_so() {
+async fn nodes_without_watch_support_are_skipped() {
     let pki = Pki::new();
     let old = || Say::Error(ErrorCode::UnknownOperation);
     let (first, second) = (Node::start(&pki, [old()]).await, Node::start(&pki, []).await);

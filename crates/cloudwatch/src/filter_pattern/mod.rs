@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn exhausted_budget_is_an_error_and_not_a_mismatch() {
+    fn exhausted_budget_is_error_not_mismatch() {
         let list = format!("[{}]", ["1"; 1_000].join(","));
         let wildcards = format!("{{{}}}", ["$.*=a"; 100].join("||"));
         for pattern in [wildcards, "?a ".repeat(1_000)] {
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_compared_as_the_guide_says() {
+    fn json_patterns_follow_aws_guide() {
         let found = [
             r#"{ $.eventName = "GetSecretValue" }"#,
             "{$.eventName=Get*Val*}",
@@ -266,13 +266,13 @@ mod tests {
     }
 
     #[test]
-    fn words_must_all_be_there_unless_they_are_marked() {
+    fn terms_are_required_unless_prefixed() {
         let patterns = ["", "Root GetSecret", r#""\"n\":3""#, "?Put ?Get", "Root -Get", "root", "?Put ?Delete"];
         assert_eq!(patterns.map(|pattern| matches(pattern, EVENT)), [true, true, true, true, false, false, false]);
     }
 
     #[test]
-    fn patterns_that_are_broken_or_not_served_are_refused() {
+    fn invalid_and_unsupported_patterns_are_rejected() {
         let deep = format!("{{ {}$.a = 1{} }}", "(".repeat(100), ")".repeat(100));
         for text in
             ["{", "{ $.a }", "{ a = 1 }", "{ $.a > x }", "{ $.a = 1 } x", "%a.*%", "{ $.a = %x% }", "[a, b]", &deep]
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn optional_terms_are_ignored_next_to_other_terms() {
+    fn optional_terms_ignored_with_other_terms() {
         assert!(matches("?ERROR ?ARGUMENTS REQUEST", "BAD REQUEST"));
         assert!(matches("?ERROR -ARGUMENTS", "BAD REQUEST"));
         assert!(!matches("?ERROR ?ARGUMENTS REQUEST", "ERROR"));
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn mistyped_patterns_are_rejected_with_the_cause() {
+    fn mistyped_patterns_report_the_cause() {
         for (pattern, cause) in [
             ("{ $.user.type = 'Root' }", "character 17. Enclose strings in straight double quotes"),
             ("{ $.errorMessage = 'Failed authentication' }", "double quotes"),
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn members_at_hand_are_those_of_the_json() {
+    fn common_fields_match_json() {
         for (action, failure) in [
             ("cloudwatch:DescribeAlarms", None),
             ("cloudwatch:DescribeAlarms", Some(("AccessDenied", "no"))),
@@ -374,7 +374,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_text_is_a_pattern_or_has_a_reason(text in r#"\{?(\$|\.a|\[0\]|\['|&&|IS|NULL|[()"=<*1 é\\])*\}?"#) {
+        fn any_input_parses_or_reports_error(text in r#"\{?(\$|\.a|\[0\]|\['|&&|IS|NULL|[()"=<*1 é\\])*\}?"#) {
             assert!(Pattern::parse(&text).map_or_else(|why| !why.is_empty(), |pattern| {
                 pattern.matches(&Text::new(EVENT), &Steps::default()).is_ok()
             }));

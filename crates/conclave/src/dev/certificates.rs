@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificates_are_renewed_in_their_last_month_and_not_before() {
+    fn certificates_are_renewed_only_near_expiry() {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::open(dir.path()).unwrap();
         let account: AccountId = "123456789012".parse().unwrap();

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_root_access_key_is_read_back() {
+    fn root_access_key_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::open(dir.path()).unwrap();
         assert!(remembered(&layout).is_err());

@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_of_something_else_is_refused() {
+    fn directory_with_conflicting_files_is_rejected() {
         for taken in ["env", "nodes.json", "operator"] {
             let dir = tempfile::tempdir().unwrap();
             let layout = Layout::open(dir.path()).unwrap();

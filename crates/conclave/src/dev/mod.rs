@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_secret_leaves_the_arguments_in_either_form() {
+    fn secret_is_removed_from_arguments() {
         let without = |line: &str| {
             let others = without_secret(line.split(' ').map(OsString::from))?;
             Some(others.join(" ".as_ref()).into_string().unwrap())

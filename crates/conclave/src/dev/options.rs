@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn free_ports_are_different() {
+    fn free_ports_are_distinct() {
         let ports = free_ports(9, &mut PortReservations::default()).unwrap();
         let mut all: Vec<u16> = ports.iter().flat_map(|p| [p.client, p.peer]).collect();
         all.sort_unstable();
@@ -193,14 +193,14 @@ mod tests {
     }
 
     #[test]
-    fn a_base_port_gives_two_ports_a_node() {
+    fn base_port_allocates_two_ports_per_node() {
         let ports = ports(3, Some(7400), &mut PortReservations::default()).unwrap();
         assert_eq!(ports[2], Ports { client: 7404, peer: 7405 });
         assert!(super::ports(3, Some(65_533), &mut PortReservations::default()).is_err());
     }
 
     #[test]
-    fn a_cluster_is_resumed_as_it_was_made() {
+    fn resume_rejects_conflicting_options() {
         let credentials = |id: &str, secret: &str| Credentials {
             access_key_id: AccessKeyId::parse(id).unwrap(),
             secret_access_key: Zeroizing::new(secret.to_owned()),

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_directory_of_a_keyfile_knows_the_clients() {
+    fn client_ca_is_found_next_to_keyfile() {
         let directory = tempfile::tempdir().unwrap();
         let keyfile = directory.path().join("root.keyfile");
         assert_eq!(beside(&keyfile), None);

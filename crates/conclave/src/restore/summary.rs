@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_restore_is_told_in_the_words_of_the_guide() {
+    fn summary_matches_manual_example() {
         let time = |hour: u64, minute: u64, second: u64| {
             let seconds = hour * 3_600 + minute * 60 + second;
             Timestamp::from_millis(1_798_070_400_000 + seconds * 1_000)

@@ -128,7 +128,7 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[tokio::test]
-async fn a_backup_and_a_keyfile_make_a_node_that_can_start() {
+async fn restore_with_keyfile_creates_startable_node() {
     let lost = Lost::new();
     let (beginning, made) = lost.restore(&lost.backup, &lost.operator.keyfile(), &[]).await.unwrap();
     assert_eq!((beginning.cluster, made.node, beginning.state.epoch()), (lost.cluster, NodeId(101), 2));
@@ -150,7 +150,7 @@ async fn a_backup_and_a_keyfile_make_a_node_that_can_start() {
 }
 
 #[tokio::test]
-async fn whatever_does_not_open_changes_nothing() {
+async fn unreadable_backup_changes_nothing() {
     let lost = Lost::new();
     let (cut, other) = (lost.path("cut"), lost.path("other.keyfile"));
     let backup = fs::read(&lost.backup).unwrap();
@@ -170,7 +170,7 @@ async fn whatever_does_not_open_changes_nothing() {
 }
 
 #[tokio::test]
-async fn the_same_command_goes_on_after_a_cut() {
+async fn interrupted_restore_can_be_rerun() {
     let lost = Lost::new();
     let (node, data) = (lost.path("node"), lost.path("data"));
     let _cut_off = HalfMade::begin(&data, &[&node], |_| false).unwrap();
@@ -183,7 +183,7 @@ async fn the_same_command_goes_on_after_a_cut() {
 }
 
 #[tokio::test]
-async fn a_copy_is_another_cluster_whose_access_keys_are_inactive() {
+async fn new_cluster_has_new_id_and_inactive_keys() {
     let lost = Lost::new();
     let keyfile = lost.operator.keyfile();
     let (beginning, _) = lost.restore(&lost.backup, &keyfile, &["--as-new-cluster"]).await.unwrap();
@@ -193,7 +193,7 @@ async fn a_copy_is_another_cluster_whose_access_keys_are_inactive() {
 }
 
 #[tokio::test]
-async fn backups_are_ordered_by_their_headers() {
+async fn backups_are_ordered_by_header() {
     let lost = Lost::new();
     let monday = lost.write("monday.backup", 5, &lost.state);
     let misnamed = lost.write(&lost.backup.to_str().unwrap().replace("-i1.", "-i99."), 3, &lost.state);
@@ -212,7 +212,7 @@ async fn backups_are_ordered_by_their_headers() {
 }
 
 #[tokio::test]
-async fn unusable_newer_backup_stops_the_restore_unless_skipped() {
+async fn unusable_newer_backup_fails_unless_skipped() {
     let lost = Lost::new();
     lost.write("second", 5, &lost.state);
     let newest = lost.write("newest.backup", 9, &lost.state);
@@ -241,7 +241,7 @@ async fn unusable_newer_backup_stops_the_restore_unless_skipped() {
 }
 
 #[tokio::test]
-async fn revocations_come_from_the_newest_backup_after_two_restores() {
+async fn revocations_survive_two_restores() {
     let lost = Lost::new();
     let restored = |state: State, lineage, from_index| {
         let (lineage, level, former) = (Lineage([lineage; 16]), Level::NEWEST, Vec::new());
@@ -256,7 +256,7 @@ async fn revocations_come_from_the_newest_backup_after_two_restores() {
 }
 
 #[tokio::test]
-async fn check_fails_exactly_as_the_restore_does() {
+async fn check_fails_like_restore() {
     let lost = Lost::new();
     // The backup has no client CA, and there is none next to this keyfile.
     let (keyfile, lone_keyfile) = (lost.operator.keyfile(), lost.path("lone/a/b/root.keyfile"));

@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_survives_the_wire_and_silence_means_the_first_level() {
+    fn report_round_trips_and_defaults_to_first_level() {
         let report = LevelReport {
             known: Levels { oldest: Level(2), newest: Level(4) },
             state: Level(3),

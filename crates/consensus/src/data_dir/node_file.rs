@@ -469,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_keeps_its_id_and_its_node() {
+    fn directory_keeps_its_id_and_owner() {
         let dir = used();
         let data = |claim: Claim| claim.settle(false).unwrap().id();
         let first = data(Claim::check(dir.path(), CLUSTER, NodeId(3)).unwrap());
@@ -488,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn every_start_is_counted_with_a_nonce_of_its_own() {
+    fn every_start_records_a_new_nonce() {
         let dir = used();
         let (second, third) = (boots(&start(dir.path())), boots(&start(dir.path())));
         assert_eq!((second.last().counter, third.last().counter), (2, 3));
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_the_first_format_opens_and_begins_to_count() {
+    fn first_format_opens_and_starts_counting() {
         let dir = used();
         let Marker { cluster, node, data, .. } = Marker::read(dir.path()).unwrap().unwrap();
         let text = format!("conclave node 1\ncluster {cluster}\nid {node}\ndata {data}\n");
@@ -515,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_known_to_be_an_older_copy_is_not_started_again() {
+    fn older_copy_never_starts_again() {
         let dir = used();
         start(dir.path()).condemn(Condemned::OlderCopy).unwrap();
         let refused = text(Claim::check(dir.path(), CLUSTER, NodeId(3)).err().unwrap());
@@ -525,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_the_cluster_went_on_without_says_so_at_every_start() {
+    fn superseded_directory_fails_every_start() {
         let dir = used();
         let life = NextLife { epoch: 2, at: types::Timestamp::from_millis(1_798_070_400_000) };
         start(dir.path()).condemn(Condemned::Superseded(life)).unwrap();
@@ -537,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_half_made_is_not_started() {
+    fn incomplete_directory_does_not_start() {
         let dir = tempfile::tempdir().unwrap();
         let made = crate::restore::incomplete_dir::HalfMade::begin(dir.path(), &[], |_| false).unwrap();
         let check = || check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::KNOWN);
@@ -547,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_marker_is_read_again() {
+    fn largest_marker_round_trips() {
         let dir = used();
         for _ in 0..Boots::MAX + 10 {
             start(dir.path());
@@ -557,7 +557,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_lost_its_log_or_its_state_does_not_start_under_its_id() {
+    fn missing_log_or_state_prevents_start() {
         for (lost, part) in [("log/0000000001.log", "log"), ("state/db", "state")] {
             let dir = used();
             fs::remove_file(dir.path().join(lost)).unwrap();
@@ -568,7 +568,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_has_its_old_form_unless_something_is_above_the_first_level() {
+    fn first_level_keeps_old_marker_format() {
         let dir = used();
         let first_line = || fs::read_to_string(dir.path().join(MARKER)).unwrap().lines().next().unwrap().to_owned();
         let mut opened = start(dir.path());
@@ -593,7 +593,7 @@ mod tests {
     }
 
     #[test]
-    fn data_of_an_unknown_level_is_refused_whatever_else_stands_in_the_file() {
+    fn unknown_level_is_reported_for_any_format() {
         let dir = used();
         fs::write(dir.path().join(MARKER), "conclave node 9\nlevel 7\nof a later form\n").unwrap();
         let refused = check_data_dir(dir.path(), CLUSTER, NodeId(3), Levels::KNOWN).unwrap_err();
@@ -602,7 +602,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_marker_is_refused_bit_by_bit() {
+    fn every_marker_bit_flip_is_detected() {
         let dir = used();
         let path = dir.path().join(MARKER);
         let good = fs::read(&path).unwrap();
@@ -619,7 +619,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_that_cannot_be_read_is_not_called_damaged() {
+    fn unreadable_marker_is_an_io_error() {
         let dir = used();
         let path = dir.path().join(MARKER);
         fs::remove_file(&path).unwrap();
@@ -629,7 +629,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_refuses_what_a_start_refuses() {
+    fn check_matches_startup_errors() {
         let dir = used();
         let check = |node| check_data_dir(dir.path(), CLUSTER, NodeId(node), Levels::KNOWN);
         check(3).unwrap();
@@ -643,7 +643,7 @@ mod tests {
     }
 
     #[test]
-    fn rejoining_a_second_time_says_that_it_is_done() {
+    fn second_rejoin_reports_completion() {
         let dir = used();
         let again = set_aside(dir.path(), NodeId(3), "x").unwrap_err();
         assert!(matches!(again, DataDirError::HasData { .. }) && text(again).contains("start the node without it"));
@@ -651,7 +651,7 @@ mod tests {
     }
 
     #[test]
-    fn rejoining_sets_log_and_state_aside_and_keeps_the_keyring() {
+    fn rejoin_moves_data_and_keeps_keyring() {
         let dir = used();
         let aside = set_aside(dir.path(), NodeId(4), "x").unwrap().unwrap();
         for moved in ["log/0000000001.log", "state/db", MARKER] {
@@ -665,7 +665,7 @@ mod tests {
     }
 
     #[test]
-    fn rejoining_under_the_same_id_is_refused_and_changes_nothing() {
+    fn rejoin_with_same_id_is_rejected() {
         let dir = used();
         fs::remove_file(dir.path().join("log/0000000001.log")).unwrap();
         let refused = text(set_aside(dir.path(), NodeId(3), "x").unwrap_err());
@@ -674,7 +674,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rejoin_that_was_cut_off_in_the_middle_can_be_made_again() {
+    fn interrupted_rejoin_can_be_retried() {
         let dir = used();
         let aside = dir.path().join("aside-x");
         fs::create_dir(&aside).unwrap();
@@ -685,7 +685,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_is_known_to_own_is_not_taken_for_a_new_directory() {
+    fn data_without_marker_prevents_start() {
         let dir = used();
         fs::remove_file(dir.path().join(MARKER)).unwrap();
         let claim = || Claim::check(dir.path(), CLUSTER, NodeId(3)).unwrap();
@@ -696,14 +696,14 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_is_known_to_own_stays_where_it_is() {
+    fn data_without_marker_is_not_set_aside() {
         let dir = used();
         fs::remove_file(dir.path().join(MARKER)).unwrap();
         assert_eq!(set_aside(dir.path(), NodeId(4), "x").unwrap(), None);
     }
 
     #[test]
-    fn a_directory_in_use_is_not_set_aside() {
+    fn directory_in_use_is_not_set_aside() {
         let dir = used();
         let _server = lock(dir.path()).unwrap();
         assert!(matches!(set_aside(dir.path(), NodeId(4), "x"), Err(DataDirError::InUse { .. })));

@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_reader_that_takes_nothing_ends_the_backup_and_is_told_so() {
+    async fn stalled_reader_aborts_backup_with_error() {
         let (made, pieces) = mpsc::channel(PIECES_AHEAD);
         // The call returns even though the iterator is infinite.
         make(std::iter::repeat_with(|| vec![7]), made).await;
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_full_backup_is_forgotten_once_no_increment_is_asked_for() {
+    async fn unused_incremental_base_expires() {
         let (remembered, minute) = (Remembered::default(), Duration::from_mins(1));
         let full = |index| FullBackup { index, state: State::default() };
         remembered.keep(full(7), minute);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_pieces_come_in_their_order_and_then_the_end() {
+    async fn chunks_arrive_in_order() {
         let (made, pieces) = mpsc::channel(1);
         tokio::spawn(make((0..100).map(|number| vec![number]), made));
         let taken: Result<Vec<_>, _> = taken(pieces).collect::<Vec<_>>().await.into_iter().collect();

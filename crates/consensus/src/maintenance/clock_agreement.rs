@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_has_to_be_within_five_seconds_of_the_leader() {
+    fn quorum_must_agree_within_five_seconds() {
         let days = 400 * 86_400_000;
         let agreed = |peers: &[i64], quorum| agreed(at(0), peers.iter().map(|offset| reading(*offset)), quorum);
         assert_eq!(agreed(&[], 1), Some(at(0)));
@@ -106,13 +106,13 @@ mod tests {
     }
 
     #[test]
-    fn an_own_clock_that_jumps_while_a_peer_is_asked_agrees_with_nobody() {
+    fn local_clock_jump_invalidates_reading() {
         assert!(!Reading { before: at(0), peer: at(0), after: at(5_001) }.agrees());
         assert!(!Reading { before: at(-5_001), peer: at(0), after: at(0) }.agrees());
     }
 
     #[test]
-    fn one_check_that_fails_begins_the_count_anew() {
+    fn failed_check_resets_count() {
         let mut agreement = Agreement::default();
         let checks = [Some(1), Some(2), None, Some(4), Some(5), Some(6), Some(7), None, Some(9)];
         let told = checks.map(|ms| agreement.after(ms.map(at)));

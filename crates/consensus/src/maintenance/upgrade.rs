@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_does_not_know_the_next_level_or_does_not_answer_is_named() {
+    fn error_names_outdated_or_unreachable_member() {
         let refused = |status: &UpgradeStatus| status.must_all_know(Level(3)).unwrap_err().to_string();
         let mixed = status([node(1, 3, 30), node(1, 2, 30)]);
         assert_eq!((mixed.newest(), mixed.rises_in()), (Level(3), None));
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn the_level_rises_a_day_after_the_last_start() {
+    fn level_rises_one_day_after_last_start() {
         let upgraded = status([node(1, 3, 30), node(1, 3, 20)]);
         assert_eq!(upgraded.rises_in(), Some(Duration::from_hours(4)));
         assert_eq!(UpgradeStatus { held: true, ..upgraded }.rises_in(), None);
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_word_of_a_member_that_is_away_counts() {
+    fn unreachable_member_counts_by_last_report() {
         let told = |known, hours| Told { known, steady: Duration::from_hours(hours), at: Instant::now() };
         let new = Levels { oldest: Level(1), newest: Level(3) };
         assert!(told(new, 24).can_take(Level(3), STEADY_TIME));

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_acknowledged_to_an_earlier_leader_does_not_count() {
+    fn acks_to_earlier_leader_are_ignored() {
         let leader = |term, node| LeaderId { term, node_id: NodeId(node) };
         let id = |term, index| LogId::new(leader(term, 1), index);
         let acknowledged = Acknowledged::default();

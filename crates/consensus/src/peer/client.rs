@@ -578,7 +578,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_late_heartbeat_is_no_silence_and_silence_is_said_once() {
+    fn late_heartbeat_is_tolerated_and_loss_reported_once() {
         let (start, silence) = (Instant::now(), Duration::from_millis(800));
         let at = |ms| start + Duration::from_millis(ms);
         let mut contact = Contact { heard: start, silent: false };

@@ -275,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_retired_term_and_none_at_all_keep_no_connection_open() {
+    fn retired_or_unproven_connections_are_closed() {
         assert!(lasts(Proven::Term(3), Duration::MAX, 3));
         assert!(!lasts(Proven::Term(2), Duration::ZERO, 3));
         assert!(lasts(Proven::Nothing, Duration::ZERO, 3));

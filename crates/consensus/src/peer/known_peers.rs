@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn terms_of_a_stranger_are_recognized_only_where_none_are_known() {
+    fn foreign_terms_pass_only_if_none_known() {
         let (own, other) = (Barrier::ephemeral(ClusterId([7; 16])), Barrier::ephemeral(ClusterId([7; 16])));
         let key = own.public_key(1).unwrap();
         let knows = |term| KnownPeers { terms: BTreeMap::from([(term, key)]), ..KnownPeers::default() };

@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn the_round_trip_to_a_quorum_is_that_of_the_last_voter_which_it_needs() {
+    fn quorum_round_trip_is_slowest_required_voter() {
         let own = |peers: &[Option<u64>]| {
             let peers: Vec<_> = peers.iter().map(|took| (*took, None)).collect();
             known(&peers).own
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn one_late_answer_changes_nothing_two_the_pace_and_four_who_leads() {
+    fn pace_reacts_before_leader_choice() {
         let mut known = known(&[(Some(1), None), (Some(1), None)]);
         let late = |known: &mut Known| {
             let answer = Some(answer(450, None));
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_leaves_only_to_a_voter_that_is_much_nearer_to_a_quorum() {
+    fn leader_transfers_only_to_much_closer_voter() {
         let better = |own, told: [Option<u64>; 2]| {
             known(&told.map(|told| (Some(own), told))).better_leader().map(|(id, _)| id.0)
         };
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_is_busy_itself_knows_it() {
+    async fn local_scheduling_delay_is_measured() {
         let busy = async {
             tokio::task::yield_now().await;
             std::thread::sleep(ms(80));
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pace_leaves_time_for_an_answer_and_does_not_waver() {
+    fn pace_has_margin_and_is_stable() {
         let pace = |current, round_trip| needed_pace(current, ms(150), ms(round_trip));
         assert_eq!([0, 1, 75, 76, 143, 444, 1_020].map(|round_trip| pace(1, round_trip)), [1, 1, 1, 2, 2, 6, 14]);
         for round_trip in 1..2_000 {

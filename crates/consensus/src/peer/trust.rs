@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_starts_again_and_again_knows_no_more_each_time() {
+    fn repeated_restarts_do_not_duplicate_trust() {
         let trust = |authorities: &str, keys: &[u8]| {
             let keys = keys.iter().map(|key| [*key; 32]).collect();
             PeerTrust { authorities: authorities.to_owned(), pins: Pins::from([(NodeId(1), keys)]) }

@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_clock_goes_on_from_where_it_was_at_another_pace() {
+    fn clock_is_continuous_across_pace_changes() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let mut clock = Clock::new(start);

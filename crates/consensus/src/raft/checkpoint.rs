@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stays_behind_a_checkpoint_is_bounded_by_count_and_bytes() {
+    fn retained_log_is_bounded_by_count_and_bytes() {
         let retention = Retention { kept_entries: 100, kept_bytes: 1_000, ..Retention::default() };
         // 10 entries of 100 bytes fit.
         assert_eq!(retention.purge_up_to(500, &log(None, 999, 100_000)), Some(490));
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_is_due_by_what_came_after_the_last_one() {
+    fn checkpoint_is_due_after_log_growth() {
         let retention = Retention { log_bytes: 1_000, ..Retention::default() };
         assert!(retention.is_due(None, &log(None, 99, 1_000 * 100)));
         assert!(!retention.is_due(Some(99), &log(None, 99, 1_000 * 100)));

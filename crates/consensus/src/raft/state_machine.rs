@@ -328,7 +328,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_wait_for_a_change_of_access_keeps_no_old_state() {
+    async fn waiting_for_access_change_releases_old_state() {
         let publisher = Publisher::new(State::default(), 1);
         let mut changes = publisher.access_changes();
         let first = Arc::downgrade(&changes.next().await.unwrap());

@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn appends_survive_the_wire() {
+    fn append_request_round_trips() {
         let request = AppendEntriesRequest {
             vote: vote(),
             prev_log_id: Some(log_id(6, 1, 4)),
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_leaders_commit_is_not_sent() {
+    fn later_leaders_commit_is_not_sent() {
         let sent = |commit| {
             let leader_commit = Some(commit);
             append_to(AppendEntriesRequest { vote: vote(), prev_log_id: None, entries: vec![], leader_commit })
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_to_appends_survive_the_wire() {
+    fn append_response_round_trips() {
         let id = log_id(7, 2, 9);
         for result in
             [Ok(Some(id)), Ok(None), Err(StreamAppendError::Conflict(id)), Err(StreamAppendError::HigherVote(vote()))]
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn votes_survive_the_wire() {
+    fn vote_round_trips() {
         for last_log_id in [None, Some(log_id(6, 1, 4))] {
             let request = VoteRequest { vote: vote(), last_log_id, leadership_transfer: last_log_id.is_some() };
             assert_eq!(vote_request_from(vote_request_to(&request)), Ok(request));
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn transfers_of_leadership_survive_the_wire() {
+    fn leadership_transfer_round_trips() {
         let request = TransferLeaderRequest::new(vote(), NodeId(3), Some(log_id(7, 2, 9)));
         assert_eq!(transfer_from(transfer_to(&request)), Ok(request));
         let candidate = Vote { committed: false, ..vote() };
@@ -458,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn memberships_survive_the_wire_and_the_disk() {
+    fn membership_round_trips_on_wire_and_disk() {
         assert_eq!(membership_from(membership_to(&membership())), Ok(membership()));
         let bytes = crate::membership::codec::encode(&membership());
         assert_eq!(crate::membership::codec::decode(&bytes), Ok(membership()));
@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn statuses_survive_the_wire() {
+    fn status_round_trips() {
         for (role, leader) in [
             (Role::Leader, Some(NodeId(2))),
             (Role::Follower, Some(NodeId(1))),
@@ -494,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lacks_a_part_is_refused() {
+    fn missing_fields_are_rejected() {
         assert!(append_from(pb::AppendRequest::default()).is_err());
         let headless = pb::AppendRequest {
             entries: vec![pb::Entry::default()],

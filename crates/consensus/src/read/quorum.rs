@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quorum_is_lost_once_and_found_by_the_next_round() {
+    fn successful_round_restores_lost_quorum() {
         let quorum = Quorum::new(Duration::from_secs(4));
         let start = Instant::now();
         quorum.confirm(start);

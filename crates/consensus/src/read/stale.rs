@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bound_demands_what_was_acknowledged_so_long_before_and_no_more() {
+    fn staleness_bound_requires_minimal_index() {
         for (max_age_ms, needed) in [
             (0, (40, 0)),
             (99, (40, 0)),
@@ -205,14 +205,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_not_asked_lately_needs_everything() {
+    fn read_without_recent_round_needs_read_index() {
         let mut rounds = Rounds::new();
         assert_eq!(rounds.needed(0, 7, 60_000), (7, 0));
         assert_eq!(rounds.needed(70_000, 9, 60_000), (9, 0));
     }
 
     #[test]
-    fn a_state_does_not_age_while_nothing_is_written() {
+    fn idle_state_does_not_age() {
         let mut rounds = Rounds::new();
         rounds.add(0, 7, 7);
         rounds.add(9_000, 7, 7);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_is_as_young_as_the_newest_round_that_it_holds() {
+    fn age_comes_from_newest_applied_round() {
         let mut rounds = Rounds::new();
         for (at_ms, index) in [(0, 10), (1_000, 20), (2_000, 30)] {
             rounds.add(at_ms, index, 0);
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_are_bounded_and_what_is_left_of_them_is_true() {
+    fn marks_stay_bounded_and_valid() {
         let mut rounds = Rounds::new();
         for at_ms in 0..10_000 {
             rounds.add(at_ms, at_ms + 100, 0);

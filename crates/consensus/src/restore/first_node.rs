@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_life_begins_with_the_next_hundred_of_ids() {
+    fn epoch_starts_at_next_hundred_ids() {
         let cases: [(&[u64], &[u64], u64); 5] =
             [(&[], &[], 101), (&[1, 3], &[2], 101), (&[100], &[], 101), (&[102], &[1], 201), (&[7], &[350], 401)];
         for (members, removed, next) in cases {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn two_saved_states_tell_of_all_nodes() {
+    fn merged_backups_cover_all_nodes() {
         let both = remains(&[1, 4], &[2], 5).and(remains(&[1, 2, 3], &[], 9));
         assert_eq!(both.members().map(|(id, _)| id.0).collect::<Vec<_>>(), [1, 3, 4]);
         assert_eq!((both.members[&NodeId(1)].peer_address.as_str(), both.term), ("1:5", 9));

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_counts_once_it_is_complete() {
+    fn directory_is_incomplete_until_finished() {
         let root = tempfile::tempdir().unwrap();
         let (data, config) = (root.path().join("data"), root.path().join("config"));
         let made = HalfMade::begin(&data, &[&config], |_| false).unwrap();
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_was_cut_off_anywhere_can_be_given_again() {
+    fn interrupted_command_can_be_rerun() {
         let root = tempfile::tempdir().unwrap();
         let (data, config) = (root.path().join("data"), root.path().join("config"));
         let begin = || {
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn one_directory_may_lie_in_the_other_and_an_example_does_not_count() {
+    fn nested_directories_and_example_files_are_allowed() {
         let root = tempfile::tempdir().unwrap();
         let (config, data) = (root.path().join("config"), root.path().join("config/data"));
         fs::create_dir(&config).unwrap();
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_changed_beside_a_directory_with_content() {
+    fn non_empty_directory_aborts_without_changes() {
         let root = tempfile::tempdir().unwrap();
         let (data, config) = (root.path().join("data"), root.path().join("config"));
         fs::create_dir(&config).unwrap();

@@ -25,7 +25,7 @@ fn makers(cluster: &Cluster) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn a_backup_has_all_that_was_acknowledged_and_leaves_the_leader_alone() {
+async fn backup_is_complete_and_offloaded_from_leader() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     for (count, asked) in (1..).zip([followers[0], followers[1], leader]) {
@@ -63,7 +63,7 @@ async fn next_of(cluster: &Cluster, id: u64, since: Option<MadeBy>) -> (BackupHe
 }
 
 #[tokio::test]
-async fn only_the_node_that_has_made_a_full_backup_makes_increments_to_it() {
+async fn incremental_backups_come_from_base_node() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (header, full) = next_of(&cluster, followers[0], None).await;

@@ -16,7 +16,7 @@ fn apply(state: &mut State, index: u64, command: Command) {
 }
 
 #[test]
-fn an_authority_of_a_state_issues_what_those_take_that_know_it_or_the_one_before() {
+fn certificates_verify_under_current_and_previous_ca() {
     let (barrier, now) = (Barrier::ephemeral(CLUSTER), SystemTime::now());
     let mut state = State::default();
     apply(&mut state, 1, Command::Bootstrap(bootstrap()));

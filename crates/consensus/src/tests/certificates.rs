@@ -57,7 +57,7 @@ fn trusts_two(node: &Replica) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_whose_certificates_have_ended_starts_by_their_pinned_keys() {
+async fn pinned_keys_allow_start_with_expired_certificates() {
     let mut cluster = Cluster::start().await;
     let long_ago = SystemTime::now() - 400 * DAY;
     for id in 1..=3 {
@@ -84,7 +84,7 @@ async fn a_cluster_whose_certificates_have_ended_starts_by_their_pinned_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_authority_goes_once_every_member_has_a_certificate_of_the_next_one() {
+async fn old_ca_is_dropped_after_all_renew() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let next = CertificateAuthority::create("next node CA", SystemTime::now()).unwrap();
     let by_former = cluster.authority.certify(&next, SystemTime::now()).unwrap();

@@ -26,7 +26,7 @@ fn is_on_disk(path: &Path, part: &[u8]) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_compaction_leaves_nothing_of_before_on_any_disk() {
+async fn compaction_erases_old_data_on_all_nodes() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let entry = cluster.write(followers[0], "before").await.index;
@@ -58,7 +58,7 @@ async fn a_compaction_leaves_nothing_of_before_on_any_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_compacted_starts_again_and_one_that_was_away_catches_up() {
+async fn nodes_restart_and_catch_up_after_compaction() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     cluster.write(leader, "before").await;
@@ -85,7 +85,7 @@ async fn a_node_that_was_compacted_starts_again_and_one_that_was_away_catches_up
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_go_on_while_nodes_are_compacted() {
+async fn writes_continue_during_compaction() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (done, mut stop) = tokio::sync::oneshot::channel::<()>();

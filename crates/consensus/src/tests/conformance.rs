@@ -61,6 +61,6 @@ impl StoreBuilder<Config, Log, StateMachine, TempDir> for Stores {
 
 /// The suite sleeps after each purge to allow for asynchronous purging. Our log purges immediately.
 #[tokio::test(start_paused = true)]
-async fn the_adapters_pass_the_suite_of_openraft() {
+async fn adapters_pass_openraft_suite() {
     Box::pin(Suite::test_all(Stores)).await.unwrap();
 }

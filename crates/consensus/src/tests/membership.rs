@@ -88,7 +88,7 @@ impl Load {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_request_fails_while_leadership_is_handed_over() {
+async fn no_request_fails_during_leadership_transfer() {
     let cluster = Cluster::start().await;
     let load = Load::start(cluster.all());
     for _ in 0..3 {
@@ -107,7 +107,7 @@ async fn no_request_fails_while_leadership_is_handed_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_stops_hands_over_and_no_request_on_other_nodes_fails() {
+async fn leader_shutdown_fails_no_requests_elsewhere() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let load = Load::start(followers.iter().map(|id| cluster.node(*id)));
@@ -121,7 +121,7 @@ async fn a_leader_that_stops_hands_over_and_no_request_on_other_nodes_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_goes_to_no_node_that_cannot_lead() {
+async fn leadership_never_goes_to_ineligible_node() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let replica = cluster.node(leader);
@@ -141,7 +141,7 @@ async fn leadership_goes_to_no_node_that_cannot_lead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_node_serves_nobody_and_disturbs_nobody() {
+async fn removed_node_neither_serves_nor_disrupts() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (gone, other) = (followers[0], followers[1]);
@@ -186,7 +186,7 @@ async fn a_removed_node_serves_nobody_and_disturbs_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_removed_while_it_was_away_does_not_disturb_the_others() {
+async fn node_removed_while_offline_does_not_disrupt() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     Box::pin(cluster.stop_node(followers[0])).await;
@@ -202,7 +202,7 @@ async fn a_node_that_was_removed_while_it_was_away_does_not_disturb_the_others()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_removed_hands_over_first_and_a_new_node_takes_its_place() {
+async fn leader_can_be_removed_and_replaced() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let load = Load::start(followers.iter().map(|id| cluster.node(*id)));
@@ -226,7 +226,7 @@ async fn a_leader_that_is_removed_hands_over_first_and_a_new_node_takes_its_plac
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_would_end_the_cluster_is_not_removed() {
+async fn removal_that_loses_quorum_is_rejected() {
     let mut cluster = Cluster::start_impatient().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let replica = cluster.node(leader);
@@ -250,7 +250,7 @@ async fn what_would_end_the_cluster_is_not_removed() {
 
 /// A certificate was issued for the ID and may since have been stolen.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_id_that_was_never_added_is_removed_for_good() {
+async fn removing_unused_id_bans_it_permanently() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let vote =
@@ -273,7 +273,7 @@ async fn an_id_that_was_never_added_is_removed_for_good() {
 
 /// The node acknowledges heartbeats but cannot help commit an entry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_disk_hangs_is_not_counted_upon() {
+async fn hung_disk_does_not_count_toward_quorum() {
     let cluster = Cluster::start_impatient().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let replica = cluster.node(leader);
@@ -295,7 +295,7 @@ async fn a_node_whose_disk_hangs_is_not_counted_upon() {
 /// The most dangerous well-meant operator mistake: an empty disk under the old ID. Such a node could vote twice in one
 /// term, and for candidates that lack entries it had acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_whole_directory_was_lost_is_not_heard_under_its_old_id() {
+async fn wiped_node_is_rejected_under_old_id() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let lost = followers[0];
@@ -317,7 +317,7 @@ async fn a_node_whose_whole_directory_was_lost_is_not_heard_under_its_old_id() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_call_that_means_another_data_directory_is_refused() {
+async fn request_for_other_data_directory_is_rejected() {
     let cluster = Cluster::start().await;
     let mut peer = client(&cluster, 2, 3);
     let mut ask = async |data: DataId| {
@@ -332,7 +332,7 @@ async fn a_call_that_means_another_data_directory_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_is_ready_only_when_it_has_caught_up() {
+async fn node_is_ready_only_after_catching_up() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     for node in cluster.all() {
@@ -354,7 +354,7 @@ async fn a_node_is_ready_only_when_it_has_caught_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_lost_its_log_does_not_start() {
+async fn node_without_log_does_not_start() {
     let mut cluster = Cluster::start().await;
     let (_, followers) = cluster.leader_and_followers().await;
     Box::pin(cluster.stop_node(followers[0])).await;
@@ -365,7 +365,7 @@ async fn a_node_that_lost_its_log_does_not_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_does_not_answer_is_not_proposed() {
+async fn unreachable_node_is_not_added() {
     let mut cluster = Cluster::start_impatient().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let before = cluster.node(leader).status().last_log;
@@ -390,7 +390,7 @@ async fn a_node_that_does_not_answer_is_not_proposed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_does_not_catch_up_stays_a_learner_and_is_added_again() {
+async fn lagging_node_stays_learner_until_retry() {
     let mut cluster = Cluster::start_impatient().await;
     let (leader, _) = cluster.leader_and_followers().await;
     Box::pin(cluster.start_node(4)).await;
@@ -413,7 +413,7 @@ async fn a_node_that_does_not_catch_up_stays_a_learner_and_is_added_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_is_not_handed_to_nodes_that_stop_too() {
+async fn leadership_is_not_transferred_to_stopping_nodes() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let replica = cluster.node(leader);
@@ -451,7 +451,7 @@ impl TrailSource for FullTrail {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_without_its_audit_trail_hands_over_to_a_node_with_one() {
+async fn leader_with_failed_audit_trail_transfers_leadership() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     for id in [leader, followers[1]] {

@@ -41,7 +41,7 @@ pub(super) fn code<T>(result: Result<T, Status>) -> Option<Code> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_vote_with_the_certificate_of_another_node_is_refused() {
+async fn vote_must_match_certificate() {
     let cluster = Cluster::start().await;
     let term = cluster.node(3).status().term;
     let mut as_two = client(&cluster, 2, 3);
@@ -64,7 +64,7 @@ async fn a_vote_with_the_certificate_of_another_node_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_not_a_member_may_not_command() {
+async fn non_member_cannot_send_commands() {
     let cluster = Cluster::start().await;
     let (leader, _) = cluster.leader_and_followers().await;
     let mut stranger = client(&cluster, 9, leader);
@@ -85,7 +85,7 @@ async fn a_node_that_is_not_a_member_may_not_command() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_of_another_cluster_is_not_heard() {
+async fn node_of_another_cluster_is_rejected() {
     let cluster = Cluster::start().await;
     let other = ClusterId([8; 16]);
     let Issued { certificate, key } = cluster.issue(other, 2);
@@ -97,7 +97,7 @@ async fn a_node_of_another_cluster_is_not_heard() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proof_is_good_for_its_term_its_cluster_and_both_of_its_nodes() {
+async fn proof_binds_term_cluster_and_nodes() {
     let cluster = Cluster::start().await;
     let status = async |exchange: HolderOfTerms| {
         let answer = client_with(&cluster, 2, 3, exchange).local_status(pb::LocalStatusRequest {}).await;
@@ -116,7 +116,7 @@ async fn a_proof_is_good_for_its_term_its_cluster_and_both_of_its_nodes() {
 
 /// The caller has a member's certificate but no barrier key term.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_certificate_alone_neither_proposes_nor_ends_a_data_directory() {
+async fn certificate_alone_cannot_propose_or_evict() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let node = cluster.node(leader);
@@ -137,7 +137,7 @@ async fn a_node_certificate_alone_neither_proposes_nor_ends_a_data_directory() {
 
 /// The caller holds a key term, but sends a proposal that was encrypted by another node or not at all.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_proposal_counts_only_as_its_follower_has_sealed_it() {
+async fn proposal_must_be_encrypted_by_sender() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let encoded = encode_proposal(&create("forwarded"));

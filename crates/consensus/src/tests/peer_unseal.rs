@@ -40,7 +40,7 @@ fn allow(cluster: &Cluster, giving: u64, transfers: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_is_given_the_terms_where_that_is_allowed_and_not_too_often() {
+async fn peer_unseal_is_opt_in_and_rate_limited() {
     let mut cluster = Cluster::start().await;
     let (_, followers) = cluster.leader_and_followers().await;
     let (asking, giving) = (followers[0], followers[1]);
@@ -64,7 +64,7 @@ fn key_kind() -> storage::SealedKind {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_terms_for_those_that_are_no_members_and_none_without_a_quorum() {
+async fn peer_unseal_requires_membership_and_quorum() {
     let mut cluster = Cluster::start_impatient().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     for id in [leader, followers[0], followers[1]] {
@@ -90,7 +90,7 @@ async fn no_terms_for_those_that_are_no_members_and_none_without_a_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_keyring_is_kept_by_every_node_and_by_those_that_come_later() {
+async fn keyring_reaches_current_and_future_nodes() {
     let mut cluster = Cluster::start().await;
     let (leader, _) = cluster.leader_and_followers().await;
     let bytes = |text: &str| Arc::from(text.as_bytes());
@@ -117,7 +117,7 @@ async fn a_keyring_is_kept_by_every_node_and_by_those_that_come_later() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_call_seals_every_node_that_answers() {
+async fn seal_all_seals_every_reachable_node() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     cluster.stop_node(followers[0]).await;

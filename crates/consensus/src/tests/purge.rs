@@ -62,7 +62,7 @@ async fn turns(node: &Replica, turns: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_clock_400_days_ahead_purges_nothing_as_leader_or_as_follower() {
+async fn one_fast_clock_purges_nothing() {
     let cluster = Cluster::start().await;
     cluster.delete("deleted", 7).await;
     for id in 1..=3 {
@@ -86,7 +86,7 @@ async fn a_clock_400_days_ahead_purges_nothing_as_leader_or_as_follower() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_reaches_no_quorum_of_clocks_proposes_nothing() {
+async fn no_purge_without_clock_quorum() {
     let cluster = Cluster::start().await;
     cluster.delete("deleted", 7).await;
     cluster.pass_days(8);
@@ -100,7 +100,7 @@ async fn a_leader_that_reaches_no_quorum_of_clocks_proposes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn purging_takes_several_checks_and_goes_on_under_the_next_leader() {
+async fn purge_needs_repeated_checks_and_survives_failover() {
     let cluster = Cluster::start().await;
     cluster.delete("first", 7).await;
     cluster.delete("second", 14).await;
@@ -119,7 +119,7 @@ async fn purging_takes_several_checks_and_goes_on_under_the_next_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_turn_purges_all_that_is_due_and_tells_of_it() {
+async fn one_pass_purges_and_reports_everything_due() {
     let cluster = Cluster::start().await;
     // More keys than one command can purge.
     let count = limits::KEYS_PURGED_PER_COMMAND + 1;
@@ -164,7 +164,7 @@ fn change(key: KeyId, change: KeyChange) -> Command {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn keys_are_destroyed_when_the_clocks_agree_and_never_by_one_that_is_ahead() {
+async fn key_destruction_requires_clock_agreement() {
     let cluster = Cluster::start().await;
     let key = KeyId([9; 16]);
     cluster.delete_key(key, 7).await;
@@ -223,7 +223,7 @@ fn state_with_keys(grants: &[usize]) -> State {
 }
 
 #[test]
-fn keys_go_at_once_and_their_grants_bit_by_bit() {
+fn keys_purge_at_once_and_grants_in_batches() {
     let end = START.plus_days(7);
     let planned = |grants: &[usize]| plan(&state_with_keys(grants), end).keys.len();
     assert_eq!(planned(&[]), 0);

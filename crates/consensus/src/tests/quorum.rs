@@ -10,7 +10,7 @@ use crate::replica::Tuning;
 use crate::{NoQuorum, ProposeError, Replica, Role, TransferError};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_no_quorum_follows_steps_down_and_disturbs_nobody_when_it_is_back() {
+async fn isolated_leader_steps_down_and_rejoins_quietly() {
     let cluster = Cluster::start_impatient().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (old, other) = (cluster.node(leader), cluster.node(followers[0]));
@@ -40,7 +40,7 @@ async fn a_leader_that_no_quorum_follows_steps_down_and_disturbs_nobody_when_it_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_without_any_quorum_elects_a_leader_once_it_has_one() {
+async fn leader_is_elected_when_quorum_returns() {
     let cluster = Cluster::start_impatient().await;
     cluster.write(1, "before").await;
     for id in 1..=3 {
@@ -59,7 +59,7 @@ async fn a_cluster_without_any_quorum_elects_a_leader_once_it_has_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transfer_whose_answer_is_lost_is_unknown_and_not_refused() {
+async fn lost_transfer_response_means_unknown_outcome() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (asked, next) = (followers[0], followers[1]);
@@ -81,7 +81,7 @@ async fn a_transfer_whose_answer_is_lost_is_unknown_and_not_refused() {
 }
 
 #[tokio::test]
-async fn a_node_knows_which_voters_answer_and_how_far_their_clocks_are_off() {
+async fn links_report_reachability_and_clock_skew() {
     const DAY_MS: i64 = 86_400_000;
     let cluster = Cluster::start().await;
     cluster.set_days_ahead(2, 3);

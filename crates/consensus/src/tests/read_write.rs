@@ -19,7 +19,7 @@ use crate::replica::{Stores, Tuning};
 use crate::{ProposeError, Replica, Role, Timing};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_through_any_node_is_read_on_every_node() {
+async fn write_on_any_node_is_visible_everywhere() {
     let cluster = Cluster::start().await;
     for writer in 1..=3 {
         let name = format!("through-{writer}");
@@ -32,7 +32,7 @@ async fn a_write_through_any_node_is_read_on_every_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_followers_read_sees_every_write_acknowledged_before_it_began() {
+async fn follower_read_sees_prior_acked_writes() {
     let cluster = Cluster::start().await;
     let mut behind = 0;
     for round in 0..100 {
@@ -49,7 +49,7 @@ async fn a_followers_read_sees_every_write_acknowledged_before_it_began() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn acknowledged_writes_survive_the_stop_of_each_node_and_of_all() {
+async fn acked_writes_survive_restarts() {
     let mut cluster = Cluster::start().await;
     let mut acknowledged = Vec::new();
     for stopped in 1..=3 {
@@ -80,7 +80,7 @@ async fn acknowledged_writes_survive_the_stop_of_each_node_and_of_all() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn acknowledged_writes_survive_a_leader_that_is_cut_off() {
+async fn acked_writes_survive_leader_partition() {
     let cluster = Arc::new(Cluster::start_with(FAST, Tuning::default()).await);
     let stop = Arc::new(AtomicBool::new(false));
     let mut writers = JoinSet::new();
@@ -127,7 +127,7 @@ async fn acknowledged_writes_survive_a_leader_that_is_cut_off() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_behind_the_purged_log_gets_a_snapshot() {
+async fn node_behind_purged_log_gets_snapshot() {
     let retention = Retention { kept_entries: 5, ..Retention::default() };
     let mut cluster = Cluster::start_with(Timing::default(), Tuning { retention, ..Tuning::default() }).await;
     let (leader, followers) = cluster.leader_and_followers().await;
@@ -158,7 +158,7 @@ async fn a_node_behind_the_purged_log_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_cut_off_for_ten_elections_comes_back_with_its_term_unchanged() {
+async fn partitioned_node_keeps_its_term() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let term = cluster.node(followers[0]).status().term;
@@ -182,7 +182,7 @@ async fn a_node_cut_off_for_ten_elections_comes_back_with_its_term_unchanged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_quorum_nothing_is_answered_as_refused_or_read() {
+async fn no_read_or_write_succeeds_without_quorum() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     for id in &followers {
@@ -216,7 +216,7 @@ async fn without_a_quorum_nothing_is_answered_as_refused_or_read() {
 /// A proposal that was never sent must not be reported as having an unknown outcome. AWS SDKs retry both errors, but
 /// only an unknown outcome means that the write may have been applied.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_cannot_connect_to_its_leader_knows_that_nothing_was_appended() {
+async fn unsent_proposal_fails_as_unavailable() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let brief = || Instant::now() + Duration::from_millis(300);
@@ -236,7 +236,7 @@ async fn a_follower_that_cannot_connect_to_its_leader_knows_that_nothing_was_app
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_repeated_proposal_is_applied_once_whichever_node_repeats_it() {
+async fn retried_proposal_is_applied_once() {
     let cluster = Cluster::start().await;
     cluster.write(1, "a").await;
     let state = cluster.node(1).read_barrier(soon()).await.unwrap();
@@ -267,7 +267,7 @@ async fn a_repeated_proposal_is_applied_once_whichever_node_repeats_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_is_added_once_and_its_address_does_not_change() {
+async fn add_node_is_idempotent_and_keeps_address() {
     let cluster = Cluster::start().await;
     let (_, followers) = cluster.leader_and_followers().await;
     let replica = cluster.node(followers[0]);
@@ -281,7 +281,7 @@ async fn a_node_is_added_once_and_its_address_does_not_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_tells_its_status_and_digest_to_its_peers() {
+async fn peers_report_status_and_digest() {
     let cluster = Cluster::start().await;
     cluster.write(2, "a").await;
     cluster.converge().await;
@@ -298,7 +298,7 @@ async fn every_node_tells_its_status_and_digest_to_its_peers() {
 }
 
 #[tokio::test]
-async fn a_failed_sync_ends_the_node_and_its_write_is_unknown() {
+async fn failed_sync_stops_node_with_unknown_outcome() {
     let dir = scratch::directory();
     let authority = CertificateAuthority::create("node CA", SystemTime::now()).unwrap();
     let barrier = Arc::new(Barrier::ephemeral(CLUSTER));

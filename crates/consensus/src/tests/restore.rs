@@ -44,7 +44,7 @@ fn found(cluster: &Cluster, state: State, remains: &Remains, dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_is_founded_anew_ends_the_nodes_of_the_life_before() {
+async fn restored_cluster_fences_previous_epoch() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
     let (state, remains) =
@@ -91,7 +91,7 @@ async fn a_cluster_that_is_founded_anew_ends_the_nodes_of_the_life_before() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_lives_on_survives_a_restored_copy_also_after_restarts() {
+async fn live_cluster_survives_restored_copy_and_restarts() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     cluster.write(1, "kept").await;
     let (state, remains) =

@@ -64,7 +64,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_put_back_from_before_the_last_start_is_refused() {
+async fn copy_from_before_last_start_is_rejected() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, saved) = (followers[0], scratch::directory());
@@ -114,7 +114,7 @@ async fn a_directory_put_back_from_before_the_last_start_is_refused() {
 /// The boot counter cannot detect this copy, because it has the registered boot. The leader detects it from the
 /// acknowledged index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_is_shorter_than_what_was_acknowledged_is_refused_and_harms_no_leader() {
+async fn truncated_log_is_rejected_without_harming_leader() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, saved) = (followers[0], scratch::directory());
@@ -153,7 +153,7 @@ async fn a_log_that_is_shorter_than_what_was_acknowledged_is_refused_and_harms_n
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_older_copy_and_a_node_that_lags_do_not_elect_each_other() {
+async fn older_copy_and_lagging_node_elect_no_leader() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, lags, saved) = (followers[0], followers[1], scratch::directory());
@@ -186,7 +186,7 @@ async fn an_older_copy_and_a_node_that_lags_do_not_elect_each_other() {
 
 /// The accuser is a member and holds a barrier key term, but it is only one of three nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_peer_ends_no_data_directory() {
+async fn single_peer_cannot_evict_a_node() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     for accused in [leader, followers[0]] {
@@ -210,7 +210,7 @@ async fn one_peer_ends_no_data_directory() {
 /// A double fault: nothing stops the two nodes that have lost the write. The node that has it must neither discard it
 /// nor exit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_outlives_a_leader_that_has_lost_what_was_acknowledged() {
+async fn node_survives_leader_that_lost_acked_writes() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, lags, saved) = (followers[0], followers[1], scratch::directory());
@@ -242,7 +242,7 @@ async fn a_node_outlives_a_leader_that_has_lost_what_was_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ordinary_restarts_are_never_refused() {
+async fn normal_restarts_are_never_rejected() {
     let mut cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (_, followers) = cluster.leader_and_followers().await;
     // Restart too quickly for the leader to register every boot.
@@ -277,7 +277,7 @@ async fn ordinary_restarts_are_never_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_runs_for_long_counts_on_and_a_removed_one_is_forgotten() {
+async fn boots_advance_while_running_and_clear_on_removal() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let mut before = Vec::new();
@@ -300,7 +300,7 @@ async fn a_node_that_runs_for_long_counts_on_and_a_removed_one_is_forgotten() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_report_that_contradicts_the_state_is_refused_with_the_reason_and_a_true_one_harms_nobody() {
+async fn only_contradictory_boot_reports_are_rejected() {
     let cluster = Cluster::start_with(FAST, Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let (id, voter) = (followers[0], followers[1]);

@@ -21,7 +21,7 @@ async fn sees_at_once(node: &Replica, name: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_behind_serves_stale_reads_at_once_and_no_others() {
+async fn lagging_node_serves_only_stale_reads() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let node = cluster.node(followers[0]);
@@ -47,7 +47,7 @@ async fn a_node_that_is_behind_serves_stale_reads_at_once_and_no_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_stale_read_is_served_before_the_last_change_of_identity_or_keys_is_applied() {
+async fn stale_read_waits_for_identity_and_key_changes() {
     let cluster = Cluster::start_empty(Timing::default(), Tuning::default()).await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let node = cluster.node(followers[0]);
@@ -72,7 +72,7 @@ async fn no_stale_read_is_served_before_the_last_change_of_identity_or_keys_is_a
 
 /// Followers can confirm their leader without disk I/O.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_read_waits_for_the_write_of_another() {
+async fn reads_do_not_wait_for_unrelated_writes() {
     let cluster = Cluster::start().await;
     let (leader, _) = cluster.leader_and_followers().await;
     cluster.write(leader, "before").await;
@@ -111,7 +111,7 @@ async fn no_read_waits_for_the_write_of_another() {
 
 /// Policies control access, so they must never be stale.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_stale_read_is_served_before_the_last_change_of_a_policy_is_applied() {
+async fn stale_read_waits_for_policy_changes() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let node = cluster.node(followers[0]);
@@ -134,7 +134,7 @@ async fn no_stale_read_is_served_before_the_last_change_of_a_policy_is_applied()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_started_again_takes_its_whole_checkpoint_for_a_change_of_access() {
+async fn restart_sets_access_index_to_checkpoint() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let written = cluster.write(leader, "before").await.index;
@@ -154,7 +154,7 @@ async fn a_node_that_was_started_again_takes_its_whole_checkpoint_for_a_change_o
 
 /// That leader would still authorize a caller whose access has since been revoked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_cut_off_serves_no_stale_reads() {
+async fn isolated_leader_serves_no_stale_reads() {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.leader_and_followers().await;
     let node = cluster.node(leader);

@@ -49,7 +49,7 @@ async fn look_of_leader(cluster: &Cluster) -> Replica {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_level_rises_when_all_can_and_falls_until_the_old_program_starts_again() {
+async fn upgrade_and_downgrade_restore_old_binary() {
     let mut cluster = upgraded().await;
     replace_program(&mut cluster, 3, Levels::UNNAMED).await;
     cluster.write(3, "through-the-old-one").await;
@@ -100,7 +100,7 @@ async fn the_level_rises_when_all_can_and_falls_until_the_old_program_starts_aga
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_program_that_is_given_a_level_that_it_does_not_know_ends_and_says_so() {
+async fn unsupported_level_stops_node_with_error() {
     let mut cluster = upgraded().await;
     replace_program(&mut cluster, 3, Levels::UNNAMED).await;
     let old = cluster.node(3);
@@ -116,7 +116,7 @@ async fn a_program_that_is_given_a_level_that_it_does_not_know_ends_and_says_so(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_compare_their_states_each_hour_and_a_difference_keeps_the_level() {
+async fn hourly_digest_mismatch_blocks_upgrade() {
     let cluster = upgraded().await;
     let (nodes, today) = (cluster.all(), cluster.write(1, "today").await.index);
     (1..=3).for_each(|id| cluster.set_days_ahead(id, 1));

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_failed_connect_means_not_sent() {
+    fn only_failed_connect_or_rejection_means_unsent() {
         let refused = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
         let connect = tonic::Status::from_error(Box::new(tonic::ConnectError(Box::new(refused))));
         assert!(!was_sent(&connect));

@@ -252,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proposals_under_way_are_bounded() {
+    fn in_flight_proposals_are_bounded() {
         let in_flight = InFlight::default();
         let mut all: Vec<_> = (0..limits::PROPOSALS_IN_FLIGHT).map(|_| in_flight.enter().unwrap()).collect();
         assert!(in_flight.enter().is_none());

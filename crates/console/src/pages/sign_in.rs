@@ -90,7 +90,7 @@ fn own_path(next: &str) -> &str {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn signing_in_leads_to_no_other_host() {
+    fn sign_in_never_redirects_off_site() {
         assert_eq!(super::own_path("/us-east-1/secret?name=a%2Fb"), "/us-east-1/secret?name=a%2Fb");
         for other in ["//evil.example", "/\\evil.example", "/\t/evil.example", "https://evil.example", ""] {
             assert_eq!(super::own_path(other), "/");

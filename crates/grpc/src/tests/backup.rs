@@ -16,7 +16,7 @@ impl BackedUp for Fake {
 }
 
 #[tokio::test]
-async fn a_backup_comes_in_pieces_and_one_that_breaks_off_says_so() {
+async fn backup_streams_chunks_and_reports_failure() {
     let fake = Fake::new();
     let answer = BackupsClient::new(app(&fake)).create_backup(cluster_pb::CreateBackupRequest {}).await.unwrap();
     let mut messages = answer.into_inner();

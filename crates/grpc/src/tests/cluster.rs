@@ -99,7 +99,7 @@ fn facts() -> NodeFacts {
 }
 
 #[tokio::test]
-async fn the_cluster_shows_members_that_cannot_be_reached() {
+async fn status_shows_unreachable_members() {
     let fake = Fake::new();
     let status = cluster(&fake).status(cluster_pb::StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.cluster_id, "abababab-abab-abab-abab-abababababab");
@@ -128,7 +128,7 @@ async fn the_cluster_shows_members_that_cannot_be_reached() {
 }
 
 #[test]
-fn every_role_has_its_number() {
+fn every_role_maps_to_its_enum_value() {
     for (role, expected) in [
         (Some(Role::Leader), cluster_pb::Role::Leader),
         (Some(Role::Follower), cluster_pb::Role::Follower),
@@ -144,7 +144,7 @@ fn every_role_has_its_number() {
 }
 
 #[tokio::test]
-async fn the_faults_of_an_audit_trail_are_told_with_their_places() {
+async fn trail_faults_include_their_positions() {
     let fake = Fake::new();
     let nodes = cluster(&fake).verify_trail(cluster_pb::VerifyTrailRequest {}).await.unwrap().into_inner().nodes;
     let fault = cluster_pb::TrailFault { sequence: 7, after_ms: 9, what: "records are missing".to_owned() };
@@ -155,7 +155,7 @@ async fn the_faults_of_an_audit_trail_are_told_with_their_places() {
 }
 
 #[tokio::test]
-async fn the_hold_of_a_restored_cluster_is_told_and_ended() {
+async fn restore_hold_is_reported_and_released() {
     let fake = Fake::new();
     assert!(cluster(&fake).status(cluster_pb::StatusRequest {}).await.unwrap().into_inner().held);
     let due = cluster_pb::DueDeletion { kind: "key".to_owned(), name: "k".to_owned(), due_ms: 9 };
@@ -177,7 +177,7 @@ async fn the_hold_of_a_restored_cluster_is_told_and_ended() {
 }
 
 #[tokio::test]
-async fn a_node_is_added_with_both_its_addresses() {
+async fn add_node_passes_both_addresses() {
     let fake = Fake::new();
     let request = cluster_pb::AddNodeRequest {
         id: u64::MAX,
@@ -193,7 +193,7 @@ async fn a_node_is_added_with_both_its_addresses() {
 
 /// The response bytes match those of the generated code.
 #[test]
-fn numbers_in_a_list_stand_in_one_piece() {
+fn repeated_integers_are_packed() {
     let answered = |voters: &[u64]| {
         let output = VotersOutput { voters: voters.iter().copied().map(NodeId).collect() };
         let answer = Answer { output: Box::new(output) as Box<dyn Output>, applied_index: INDEX, age: None };
@@ -207,7 +207,7 @@ fn numbers_in_a_list_stand_in_one_piece() {
 }
 
 #[tokio::test]
-async fn nodes_are_removed_and_leadership_is_handed_over() {
+async fn remove_node_and_transfer_leader_round_trip() {
     let fake = Fake::new();
     let request = cluster_pb::RemoveNodeRequest { id: 4 };
     assert_eq!(cluster(&fake).remove_node(request).await.unwrap().into_inner().voters, [1, 300]);
@@ -219,7 +219,7 @@ async fn nodes_are_removed_and_leadership_is_handed_over() {
 }
 
 #[tokio::test]
-async fn certificates_are_told_and_the_key_of_an_authority_is_not_printed() {
+async fn certificates_are_listed_and_ca_key_is_redacted() {
     let fake = Fake::new();
     let told = cluster(&fake).list_certificates(cluster_pb::ListCertificatesRequest {}).await.unwrap().into_inner();
     let certificate = cluster_pb::NodeCertificate {
@@ -246,7 +246,7 @@ async fn certificates_are_told_and_the_key_of_an_authority_is_not_printed() {
 }
 
 #[tokio::test]
-async fn the_level_is_told_with_those_of_the_members() {
+async fn upgrade_status_includes_member_levels() {
     use cluster_pb::node_levels::Result as Told;
     let fake = Fake::new();
     let told = cluster(&fake).upgrade_status(cluster_pb::UpgradeStatusRequest {}).await.unwrap().into_inner();

@@ -65,7 +65,7 @@ fn keys(fake: &Fake) -> KeysClient<Router> {
 }
 
 #[tokio::test]
-async fn what_is_encrypted_arrives_and_comes_back() {
+async fn encrypt_and_decrypt_fields_round_trip() {
     let fake = Fake::new();
     let mut client = keys(&fake);
     let mut request = keys_pb::EncryptRequest::default();
@@ -97,7 +97,7 @@ async fn what_is_encrypted_arrives_and_comes_back() {
 }
 
 #[tokio::test]
-async fn an_operation_without_an_answer_tells_the_index_and_a_refusal_its_code() {
+async fn empty_response_has_index_and_error_has_code() {
     let fake = Fake::new();
     let request = || keys_pb::DisableKeyRequest { key_id: "k".to_owned() };
     let disabled = keys(&fake).disable_key(request()).await.unwrap().into_inner();
@@ -111,7 +111,7 @@ async fn an_operation_without_an_answer_tells_the_index_and_a_refusal_its_code()
 }
 
 #[tokio::test]
-async fn a_constraint_that_is_empty_is_not_one_that_is_absent() {
+async fn empty_constraint_differs_from_absent() {
     let fake = Fake::new();
     let mut client = keys(&fake);
     let constraints = keys_pb::GrantConstraints {

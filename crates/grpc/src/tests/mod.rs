@@ -115,7 +115,7 @@ fn wire_error(status: &Status) -> WireError {
 }
 
 #[tokio::test]
-async fn the_caller_is_the_one_that_the_certificate_names() {
+async fn certificate_identifies_the_caller() {
     let fake = Fake::new();
     let response = secrets(&fake).describe_secret(describe()).await.unwrap();
     let seen = fake.only_call();
@@ -141,7 +141,7 @@ impl SignatureCheck for Signature {
 }
 
 #[tokio::test]
-async fn a_signature_stands_for_a_certificate_where_there_is_none() {
+async fn signature_is_used_without_certificate() {
     let fake = Fake::new();
     let signature: Arc<dyn SignatureCheck> = Arc::new(Signature(AccessKeyId::parse("AKIAIOSFODNN7EXAMPLE").unwrap()));
     let called = async |client: Option<&str>, signature: Result<Arc<dyn SignatureCheck>, ApiError>| {
@@ -159,7 +159,7 @@ async fn a_signature_stands_for_a_certificate_where_there_is_none() {
 }
 
 #[tokio::test]
-async fn without_a_certificate_nothing_is_asked_of_the_service() {
+async fn unauthenticated_call_never_reaches_service() {
     let fake = Fake::new();
     let node = PeerIdentity { cluster: ClusterId([7; 16]), node: NodeId(1) };
     let on_peer_port = ConnectionInfo { peer_identity: Some(node), ..connection(None) };
@@ -186,7 +186,7 @@ async fn without_a_certificate_nothing_is_asked_of_the_service() {
 }
 
 #[tokio::test]
-async fn a_token_of_an_identity_provider_needs_neither_a_certificate_nor_a_good_signature() {
+async fn web_identity_needs_no_certificate_or_signature() {
     let fake = Fake::refusing(ErrorCode::InvalidIdentityToken.into());
     let nobody = routes(fake.clone()).layer(Extension(connection(None)));
     let expired = CallSignature(Err(ErrorCode::ExpiredToken.into()));
@@ -204,7 +204,7 @@ fn unread() -> Body {
 }
 
 #[tokio::test]
-async fn the_message_of_a_certificate_that_is_bound_to_nobody_is_not_read() {
+async fn unbound_certificate_is_rejected_before_body() {
     let fake = Fake { knows_nobody: true, ..Fake::new() };
     let send = async |path: &str, body: Body| {
         let request = HttpRequest::post(path).header("content-type", "application/grpc").body(body).unwrap();
@@ -221,7 +221,7 @@ async fn the_message_of_a_certificate_that_is_bound_to_nobody_is_not_read() {
 }
 
 #[tokio::test]
-async fn the_status_of_the_cluster_waits_for_no_proof_before_its_use_case() {
+async fn cluster_status_skips_early_authentication() {
     let fake = Fake { knows_nobody: true, ..Fake::new() };
     cluster(&fake).status(cluster_pb::StatusRequest {}).await.unwrap();
     assert_eq!(fake.only_call().credential, URI);
@@ -231,7 +231,7 @@ async fn the_status_of_the_cluster_waits_for_no_proof_before_its_use_case() {
 }
 
 #[tokio::test]
-async fn a_message_with_too_many_entries_is_refused_before_it_is_decoded() {
+async fn too_many_entries_are_rejected_before_decoding() {
     let fake = Fake::new();
     let tags = vec![pb::Tag::default(); limits::REQUEST_ENTRIES + 1];
     let request = pb::TagResourceRequest { secret_id: "s".to_owned(), tags };
@@ -243,7 +243,7 @@ async fn a_message_with_too_many_entries_is_refused_before_it_is_decoded() {
 }
 
 #[tokio::test]
-async fn an_address_that_brings_too_many_nameless_calls_is_throttled() {
+async fn repeated_anonymous_calls_are_throttled() {
     let fake = Fake { nameless_is_throttled: true, ..Fake::new() };
     let router = routes(fake.clone()).layer(Extension(connection(None)));
     let status = SecretsClient::new(router).describe_secret(describe()).await.unwrap_err();
@@ -253,7 +253,7 @@ async fn an_address_that_brings_too_many_nameless_calls_is_throttled() {
 }
 
 #[tokio::test]
-async fn a_node_without_room_says_so_and_gets_all_of_it_back() {
+async fn memory_exhaustion_is_reported_and_recovers() {
     let fake = Fake::new();
     let mut all = Vec::new();
     while let Ok(held) = fake.intake.begin(Some([127, 0, 0, 1].into()), 0) {
@@ -273,7 +273,7 @@ async fn a_node_without_room_says_so_and_gets_all_of_it_back() {
 }
 
 #[tokio::test]
-async fn a_call_is_made_in_the_region_that_it_names_or_in_the_first_one() {
+async fn region_defaults_to_the_first() {
     let fake = Fake::new();
     secrets(&fake).describe_secret(describe()).await.unwrap();
     assert_eq!(fake.only_call().region, "eu-central-1");
@@ -283,7 +283,7 @@ async fn a_call_is_made_in_the_region_that_it_names_or_in_the_first_one() {
 }
 
 #[tokio::test]
-async fn metadata_have_two_names_and_others_of_the_api_are_refused() {
+async fn metadata_has_two_spellings_and_rejects_unknown_keys() {
     let fake = Fake::new();
     let with = |metadata: &[(&'static str, &str)]| {
         let mut request = Request::new(describe());
@@ -318,7 +318,7 @@ async fn metadata_have_two_names_and_others_of_the_api_are_refused() {
 }
 
 #[tokio::test]
-async fn the_service_learns_how_long_a_client_waits() {
+async fn client_timeout_reaches_the_service() {
     let fake = Fake::new();
     secrets(&fake).describe_secret(describe()).await.unwrap();
     assert_eq!(fake.only_call().patience, None);
@@ -330,7 +330,7 @@ async fn the_service_learns_how_long_a_client_waits() {
 }
 
 #[tokio::test]
-async fn an_error_names_members_as_they_are_called_here() {
+async fn errors_use_proto_field_names() {
     let text =
         "1 validation error detected: Value null at 'secretId' failed to satisfy constraint: Member must not be null";
     let fake = Fake::refusing(ApiError::new(ErrorCode::Validation, text));
@@ -339,7 +339,7 @@ async fn an_error_names_members_as_they_are_called_here() {
 }
 
 #[tokio::test]
-async fn a_call_passes_on_what_consistency_it_asks_for_and_says_how_old_the_answer_may_be() {
+async fn consistency_is_forwarded_and_age_returned() {
     let fake = Fake::new();
     let asking = |consistencies: &[&str]| {
         let mut request = Request::new(describe());
@@ -362,7 +362,7 @@ async fn a_call_passes_on_what_consistency_it_asks_for_and_says_how_old_the_answ
 }
 
 #[tokio::test]
-async fn a_region_that_is_none_or_two_is_refused() {
+async fn invalid_or_repeated_region_is_rejected() {
     let fake = Fake::new();
     let mut two = in_region("us-east-1");
     two.metadata_mut().append(REGION_METADATA, "eu-central-1".parse().unwrap());
@@ -375,7 +375,7 @@ async fn a_region_that_is_none_or_two_is_refused() {
 }
 
 #[tokio::test]
-async fn every_refusal_of_the_service_has_its_status_its_details_and_its_request_id() {
+async fn errors_have_status_details_and_request_id() {
     for &code in ErrorCode::ALL {
         let fake = Fake::refusing(ApiError::new(code, "what was wrong"));
         let status = secrets(&fake).describe_secret(describe()).await.unwrap_err();
@@ -389,7 +389,7 @@ async fn every_refusal_of_the_service_has_its_status_its_details_and_its_request
 }
 
 #[tokio::test]
-async fn what_is_absent_stays_absent() {
+async fn absent_fields_stay_absent() {
     let fake = Fake::new();
     secrets(&fake).create_secret(pb::CreateSecretRequest::default()).await.unwrap();
     let nothing = CreateSecretInput { force_overwrite_replica_secret: Some(false), ..CreateSecretInput::default() };
@@ -430,7 +430,7 @@ async fn what_is_absent_stays_absent() {
 }
 
 #[tokio::test]
-async fn an_empty_token_means_the_first_page_and_an_empty_version_none() {
+async fn empty_token_and_version_mean_absent() {
     let fake = Fake::new();
     let list = pb::ListSecretsRequest { next_token: Some(String::new()), ..pb::ListSecretsRequest::default() };
     secrets(&fake).list_secrets(list).await.unwrap();
@@ -446,7 +446,7 @@ async fn an_empty_token_means_the_first_page_and_an_empty_version_none() {
 }
 
 #[tokio::test]
-async fn what_is_present_and_empty_stays_present() {
+async fn present_empty_fields_stay_present() {
     let fake = Fake::new();
     let mut create = pb::CreateSecretRequest::default();
     create.description = Some(String::new());
@@ -466,7 +466,7 @@ async fn what_is_present_and_empty_stays_present() {
 }
 
 #[tokio::test]
-async fn inputs_carry_every_member() {
+async fn inputs_carry_every_field() {
     let fake = Fake::new();
     let mut create = pb::CreateSecretRequest::default();
     create.name = "prod/db".to_owned();
@@ -510,7 +510,7 @@ async fn inputs_carry_every_member() {
 }
 
 #[tokio::test]
-async fn inputs_about_versions_tags_and_passwords_carry_every_member() {
+async fn version_tag_and_password_inputs_are_complete() {
     let fake = Fake::new();
     let mut update = pb::UpdateSecretRequest::default();
     update.secret_id = "s".to_owned();
@@ -570,7 +570,7 @@ async fn inputs_about_versions_tags_and_passwords_carry_every_member() {
 }
 
 #[tokio::test]
-async fn answers_about_versions_tags_and_passwords_come_back_whole() {
+async fn version_tag_and_password_responses_are_complete() {
     let fake = Fake::new();
     let mut client = secrets(&fake);
     let updated = client.update_secret(pb::UpdateSecretRequest::default()).await.unwrap().into_inner();
@@ -598,7 +598,7 @@ async fn answers_about_versions_tags_and_passwords_come_back_whole() {
 }
 
 #[tokio::test]
-async fn a_value_comes_back_as_what_it_is_with_the_index_of_its_state() {
+async fn value_keeps_its_type_and_applied_index() {
     let mut fake = Fake::new();
     let answer = secrets(&fake).get_secret_value(pb::GetSecretValueRequest::default()).await.unwrap().into_inner();
     assert_eq!((answer.secret_string.as_deref(), answer.secret_binary.as_deref()), (Some("hunter2"), None));
@@ -613,7 +613,7 @@ async fn a_value_comes_back_as_what_it_is_with_the_index_of_its_state() {
 }
 
 #[tokio::test]
-async fn every_answer_shows_the_index_of_its_state() {
+async fn every_response_has_applied_index() {
     let fake = Fake::new();
     let mut client = secrets(&fake);
     let created = client.create_secret(pb::CreateSecretRequest::default()).await.unwrap().into_inner();
@@ -630,7 +630,7 @@ async fn every_answer_shows_the_index_of_its_state() {
 }
 
 #[tokio::test]
-async fn never_tagged_is_not_the_same_as_tagged_no_more() {
+async fn absent_tags_differ_from_empty_tags() {
     let mut fake = Fake::new();
     let mut described = Vec::new();
     for tags in [None, Some(Vec::new()), Some(vec![Tag { key: "k".into(), value: "v".into() }])] {
@@ -643,7 +643,7 @@ async fn never_tagged_is_not_the_same_as_tagged_no_more() {
 }
 
 #[tokio::test]
-async fn a_message_over_the_bound_is_refused_unread() {
+async fn oversized_message_is_rejected_unread() {
     let fake = Fake::new();
     let mut put = pb::PutSecretValueRequest::default();
     put.secret_binary = Some(vec![0; limits::REQUEST_BODY_BYTES]);
@@ -665,7 +665,7 @@ const DESCRIBE: &str = "/conclave.secrets.v1.Secrets/DescribeSecret";
 const EMPTY_MESSAGE: [u8; 5] = [0; 5];
 
 #[tokio::test]
-async fn statuses_of_the_framework_have_details_too() {
+async fn tonic_statuses_get_error_details() {
     for (path, body, code) in [
         ("/conclave.secrets.v1.Secrets/Nothing", Body::from(&EMPTY_MESSAGE[..]), ErrorCode::UnknownOperation),
         ("/conclave.nothing.v1.Nothing/Nothing", Body::from(&EMPTY_MESSAGE[..]), ErrorCode::UnknownOperation),
@@ -681,28 +681,28 @@ async fn statuses_of_the_framework_have_details_too() {
 }
 
 #[tokio::test]
-async fn a_body_that_goes_on_behind_its_message_is_cut_off() {
+async fn endless_body_is_cut_off() {
     let endless = stream::repeat_with(|| Ok::<_, io::Error>(Bytes::from_static(&EMPTY_MESSAGE)));
     let status = raw(DESCRIBE, Body::from_stream(endless)).await;
     assert_eq!(wire_error(&status).code, Some(ErrorCode::RequestTooLarge));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_that_does_not_come_is_answered() {
+async fn stalled_body_times_out() {
     let begun = stream::iter([Ok::<_, io::Error>(Bytes::from_static(&EMPTY_MESSAGE[..3]))]);
     let status = raw(DESCRIBE, Body::from_stream(begun.chain(stream::pending()))).await;
     assert_eq!(wire_error(&status).code, Some(ErrorCode::RequestTimeout));
 }
 
 #[tokio::test]
-async fn a_body_that_breaks_off_is_refused() {
+async fn interrupted_body_is_rejected() {
     let broken = stream::iter([Err::<Bytes, _>(io::Error::from(io::ErrorKind::ConnectionReset))]);
     let status = raw(DESCRIBE, Body::from_stream(broken)).await;
     assert_eq!(wire_error(&status).code, Some(ErrorCode::Serialization));
 }
 
 #[tokio::test]
-async fn a_batch_tells_values_and_errors_apart() {
+async fn batch_separates_values_and_errors() {
     let fake = Fake::new();
     let filter = pb::Filter { key: "name".to_owned(), values: vec!["prod/".to_owned()] };
     let batch = pb::BatchGetSecretValueRequest {

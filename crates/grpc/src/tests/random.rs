@@ -95,7 +95,7 @@ fn body() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn no_message_panics(method in prop::sample::select(&METHODS[..]), bytes in body(), cut in any::<prop::sample::Index>()) {
+    fn random_message_never_panics(method in prop::sample::select(&METHODS[..]), bytes in body(), cut in any::<prop::sample::Index>()) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             let path = format!("/conclave.{method}");

@@ -15,7 +15,7 @@ async fn ask(router: Router, question: MessageRequest) -> Result<MessageResponse
 }
 
 #[tokio::test]
-async fn a_known_caller_learns_the_api_and_nothing_of_what_nodes_say_to_each_other() {
+async fn reflection_lists_api_but_not_peer_protocol() {
     let fake = Fake::new();
     let listed = ask(app(&fake), MessageRequest::ListServices(String::new())).await.unwrap();
     let MessageResponse::ListServicesResponse(listed) = listed else { panic!("{listed:?}") };

@@ -53,7 +53,7 @@ pub(super) fn is_refused(input: &dyn Any) -> bool {
 }
 
 #[tokio::test]
-async fn every_member_of_an_operation_on_regions_arrives_and_comes_back() {
+async fn replication_fields_round_trip() {
     let fake = Fake::new();
     let mut client = secrets(&fake);
     let id = "prod/db".to_owned();
@@ -96,7 +96,7 @@ async fn every_member_of_an_operation_on_regions_arrives_and_comes_back() {
 }
 
 #[tokio::test]
-async fn an_empty_list_of_regions_is_an_absent_one() {
+async fn empty_region_list_is_absent() {
     let fake = Fake::new();
     let mut client = secrets(&fake);
     client.replicate_secret_to_regions(pb::ReplicateSecretToRegionsRequest::default()).await.unwrap();
@@ -113,7 +113,7 @@ async fn an_empty_list_of_regions_is_an_absent_one() {
 }
 
 #[test]
-fn every_member_of_an_operation_on_other_accounts_arrives() {
+fn cross_account_fields_are_decoded() {
     let associate: AssociateCrossAccountReplicaInput = decoded(&pb::AssociateCrossAccountReplicaRequest {
         secret_id: "s".to_owned(),
         cross_account_replica_arn: OTHER_ACCOUNT.to_owned(),
@@ -137,7 +137,7 @@ fn every_member_of_an_operation_on_other_accounts_arrives() {
 }
 
 #[tokio::test]
-async fn an_operation_on_other_accounts_is_refused_with_the_services_words() {
+async fn cross_account_error_keeps_service_message() {
     let fake = Fake::refusing(ApiError::new(ErrorCode::InvalidRequest, "It is not available."));
     let mut client = secrets(&fake);
     let associate = client.associate_cross_account_replica(pb::AssociateCrossAccountReplicaRequest::default());
@@ -149,7 +149,7 @@ async fn an_operation_on_other_accounts_is_refused_with_the_services_words() {
 }
 
 #[tokio::test]
-async fn a_description_shows_the_regions_of_a_replicated_secret() {
+async fn describe_shows_replica_regions() {
     let fake = Fake { replication_status: statuses(), ..Fake::new() };
     let request = pb::DescribeSecretRequest { secret_id: "prod/db".to_owned() };
     let shown = secrets(&fake).describe_secret(request).await.unwrap().into_inner();

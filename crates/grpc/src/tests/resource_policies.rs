@@ -35,7 +35,7 @@ fn input(fake: &Fake) -> String {
 }
 
 #[tokio::test]
-async fn every_member_of_an_operation_on_policies_arrives_and_comes_back() {
+async fn policy_fields_round_trip() {
     let fake = Fake::new();
     let mut client = secrets(&fake);
     let (id, policy) = ("prod/db".to_owned(), POLICY.to_owned());
@@ -97,7 +97,7 @@ async fn every_member_of_an_operation_on_policies_arrives_and_comes_back() {
 }
 
 #[tokio::test]
-async fn refusals_of_policies_have_their_codes() {
+async fn policy_errors_keep_their_codes() {
     for code in [ErrorCode::MalformedPolicyDocument, ErrorCode::PublicPolicy] {
         let fake = Fake::refusing(ApiError::new(code, "It is bad."));
         let status = secrets(&fake).put_resource_policy(pb::PutResourcePolicyRequest::default()).await.unwrap_err();

@@ -20,7 +20,7 @@ pub(super) fn output(input: &dyn Any) -> Option<Box<dyn Output>> {
 }
 
 #[tokio::test]
-async fn every_member_of_an_operation_on_rotation_arrives_and_comes_back() {
+async fn rotation_fields_round_trip() {
     let fake = Fake::new();
     let mut client = secrets(&fake);
     let token = "t".repeat(32);
@@ -61,7 +61,7 @@ async fn every_member_of_an_operation_on_rotation_arrives_and_comes_back() {
 }
 
 #[test]
-fn an_entry_shows_what_there_is_of_a_rotation() {
+fn entry_includes_rotation_fields() {
     let rotation = RotationDescription {
         enabled: true,
         lambda_arn: "f".to_owned(),

@@ -95,7 +95,7 @@ fn rotations(fake: &Fake) -> RotationsClient<Router> {
 }
 
 #[tokio::test]
-async fn a_rotation_shows_its_steps_and_why_it_is_stuck() {
+async fn describe_rotation_shows_steps_and_failure() {
     let fake = Fake::new();
     let message = pb::DescribeRotationRequest { secret_id: "prod/db".to_owned() };
     let shown = rotations(&fake).describe_rotation(message).await.unwrap().into_inner();
@@ -121,7 +121,7 @@ async fn rotations_are_retried_and_rolled_back() {
 }
 
 #[tokio::test]
-async fn every_member_of_a_rotator_arrives_and_comes_back() {
+async fn rotator_fields_round_trip() {
     let fake = Fake::new();
     let message = pb::CreateRotatorRequest { rotator: Some(wire()), account_id: Some("210987654321".to_owned()) };
     let created = rotations(&fake).create_rotator(message).await.unwrap().into_inner();
@@ -140,7 +140,7 @@ async fn every_member_of_a_rotator_arrives_and_comes_back() {
 }
 
 #[tokio::test]
-async fn rotators_are_tried_and_taken_off_the_list() {
+async fn rotators_are_tested_and_deleted() {
     let fake = Fake::new();
     let message = pb::TestRotatorRequest { name: "pg".to_owned(), secret_id: "a".to_owned() };
     let tested = rotations(&fake).test_rotator(message).await.unwrap().into_inner();

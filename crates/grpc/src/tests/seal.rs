@@ -63,7 +63,7 @@ fn seal(fake: &Fake) -> SealClient<Router> {
 }
 
 #[tokio::test]
-async fn a_node_that_is_not_sealed_says_so_and_what_could_unseal_it() {
+async fn unsealed_node_reports_its_providers() {
     let fake = Fake::new();
     let expected = wire::SealStatusResponse {
         node: 1,
@@ -80,7 +80,7 @@ async fn a_node_that_is_not_sealed_says_so_and_what_could_unseal_it() {
 }
 
 #[test]
-fn every_kind_of_provider_has_its_number_both_ways() {
+fn provider_kinds_round_trip() {
     for (kind, expected) in [
         (ProviderKind::Keyfile, wire::ProviderKind::Keyfile),
         (ProviderKind::Passphrase, wire::ProviderKind::Passphrase),
@@ -100,7 +100,7 @@ fn every_kind_of_provider_has_its_number_both_ways() {
 }
 
 #[tokio::test]
-async fn a_change_arrives_with_its_credentials_unprinted_and_shares_come_back() {
+async fn keyring_change_redacts_credentials_and_returns_shares() {
     let fake = Fake::new();
     let passphrase = wire::add_provider::Provider::Passphrase(b"staple".to_vec());
     let add = wire::AddProvider { provider: Some(passphrase), passphrase_memory_mib: 64 };
@@ -127,7 +127,7 @@ async fn a_change_arrives_with_its_credentials_unprinted_and_shares_come_back() 
 }
 
 #[tokio::test]
-async fn what_came_of_sealing_and_of_each_provider_is_told() {
+async fn seal_and_verify_report_individual_results() {
     let fake = Fake::new();
     let nodes = seal(&fake).seal(wire::SealRequest {}).await.unwrap().into_inner().nodes;
     let told: Vec<(u64, &str)> = nodes.iter().map(|node| (node.id, node.error.as_str())).collect();

@@ -26,7 +26,7 @@ async fn ask(fake: &Fake, compact: bool) -> cluster_pb::ShredStatusResponse {
 }
 
 #[tokio::test]
-async fn a_key_that_is_there_is_told_from_one_that_was_destroyed() {
+async fn status_distinguishes_present_and_destroyed_keys() {
     let fake = Fake::new();
     let present = ask(&fake, false).await;
     assert_eq!(fake.only_call().input, "ShredStatusInput { key_id: Some(\"a-key\"), compact: Some(false) }");

@@ -46,7 +46,7 @@ impl Watched for Fake {
 }
 
 #[tokio::test]
-async fn a_watch_is_a_stream_that_ends_with_the_reason() {
+async fn watch_stream_ends_with_its_error() {
     use pb::watch_secrets_response::Event;
 
     let fake = Fake::new();
@@ -91,7 +91,7 @@ async fn a_watch_is_a_stream_that_ends_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_watch_ends_when_its_client_is_asked_to_leave() {
+async fn watch_ends_when_connection_drains() {
     use pb::watch_secrets_response::Event;
 
     let connection = connection(Some(URI));
@@ -111,7 +111,7 @@ async fn a_watch_ends_when_its_client_is_asked_to_leave() {
 }
 
 #[tokio::test]
-async fn a_watch_that_cannot_begin_is_an_error_like_any_other() {
+async fn failed_watch_start_is_ordinary_error() {
     let refused = Fake::refusing(ErrorCode::Throttling.into());
     let status = secrets(&refused).watch_secrets(pb::WatchSecretsRequest::default()).await.unwrap_err();
     assert_eq!(wire_error(&status).code, Some(ErrorCode::Throttling));

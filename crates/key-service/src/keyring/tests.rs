@@ -36,7 +36,7 @@ fn with_checksum(mut body: Vec<u8>) -> Vec<u8> {
 
 /// The golden files of versions 1 and 2 hold the same terms and wraps. Version 1 lacks the terms' creation times.
 #[test]
-fn the_recorded_files_still_unseal() {
+fn golden_v1_and_v2_files_unseal() {
     let dir = tempfile::tempdir().unwrap();
     let second = golden_file();
     let first = Golden::parse(include_str!("../../../../tests/golden/key-service/keyring.txt"));
@@ -56,7 +56,7 @@ fn the_recorded_files_still_unseal() {
 
 /// A wrap authenticates the date on which its provider was added.
 #[test]
-fn the_recorded_file_with_the_date_of_a_provider_still_unseals() {
+fn golden_v3_file_unseals() {
     let dir = tempfile::tempdir().unwrap();
     let third = Golden::parse(include_str!("../../../../tests/golden/key-service/keyring-3.txt"));
     let keyfile = keyfile_of(dir.path(), third.bytes("keyfile"));
@@ -68,7 +68,7 @@ fn the_recorded_file_with_the_date_of_a_provider_still_unseals() {
 
 /// A version 1 keyring is rewritten as version 2 and keeps its terms.
 #[test]
-fn an_old_keyring_takes_new_terms() {
+fn v1_keyring_accepts_new_terms() {
     let dir = tempfile::tempdir().unwrap();
     let first = Golden::parse(include_str!("../../../../tests/golden/key-service/keyring.txt"));
     let keyfile = keyfile_of(dir.path(), first.bytes("keyfile"));
@@ -83,7 +83,7 @@ fn an_old_keyring_takes_new_terms() {
 }
 
 #[test]
-fn every_flipped_bit_of_the_file_is_refused() {
+fn every_bit_flip_is_rejected() {
     let golden = golden_file();
     let file = golden.bytes("file");
     for bit in 0..file.len() * 8 {
@@ -97,7 +97,7 @@ fn every_flipped_bit_of_the_file_is_refused() {
 }
 
 #[test]
-fn a_forged_checksum_does_not_make_a_changed_file_good() {
+fn tampering_is_detected_despite_valid_checksum() {
     let dir = tempfile::tempdir().unwrap();
     let golden = golden_file();
     let keyfile = keyfile_of(dir.path(), golden.bytes("keyfile"));
@@ -116,7 +116,7 @@ fn a_forged_checksum_does_not_make_a_changed_file_good() {
 }
 
 #[test]
-fn a_stored_keyring_is_private_and_comes_back() {
+fn stored_keyring_is_private_and_round_trips() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("root.key")).unwrap();
     let (keyring, Unsealed { barrier, .. }) = create(&keyfile);
@@ -137,7 +137,7 @@ fn a_stored_keyring_is_private_and_comes_back() {
 }
 
 #[test]
-fn a_missing_and_a_corrupt_keyring_are_told_apart() {
+fn missing_and_corrupt_keyrings_are_distinguished() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("keyring");
     let missing = Keyring::load(&path).unwrap_err();
@@ -154,7 +154,7 @@ fn a_missing_and_a_corrupt_keyring_are_told_apart() {
 }
 
 #[test]
-fn a_new_term_seals_and_the_old_ones_still_open() {
+fn new_term_encrypts_and_old_terms_decrypt() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("root.key")).unwrap();
     let (mut keyring, first) = create(&keyfile);
@@ -173,7 +173,7 @@ fn a_new_term_seals_and_the_old_ones_still_open() {
 }
 
 #[test]
-fn providers_are_told_by_their_dates_and_shares() {
+fn provider_dates_and_shares_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("root.key")).unwrap();
     let (shamir, _) = Shamir::deal(3, 5).unwrap();
@@ -192,7 +192,7 @@ fn providers_are_told_by_their_dates_and_shares() {
 }
 
 #[test]
-fn the_time_of_a_term_cannot_be_changed() {
+fn term_creation_time_is_authenticated() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("root.key")).unwrap();
     let (keyring, _) = create(&keyfile);
@@ -204,7 +204,7 @@ fn the_time_of_a_term_cannot_be_changed() {
 }
 
 #[test]
-fn any_one_of_several_providers_unseals() {
+fn any_single_provider_unseals() {
     let dir = tempfile::tempdir().unwrap();
     let one = Keyfile::create(dir.path().join("one")).unwrap();
     let two = Keyfile::create(dir.path().join("two")).unwrap();
@@ -220,7 +220,7 @@ fn any_one_of_several_providers_unseals() {
 }
 
 #[test]
-fn providers_come_and_go_and_the_last_one_stays() {
+fn last_provider_cannot_be_removed() {
     let dir = tempfile::tempdir().unwrap();
     let one = Keyfile::create(dir.path().join("one")).unwrap();
     let two = Keyfile::create(dir.path().join("two")).unwrap();
@@ -261,7 +261,7 @@ impl RootKeyProvider for Forgetful {
 }
 
 #[test]
-fn a_provider_that_does_not_give_the_key_back_is_not_added() {
+fn provider_failing_round_trip_is_not_added() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("one")).unwrap();
     let (mut keyring, Unsealed { root, .. }) = create(&keyfile);
@@ -276,7 +276,7 @@ fn a_provider_that_does_not_give_the_key_back_is_not_added() {
 }
 
 #[test]
-fn each_wrap_is_verified_by_itself() {
+fn wraps_are_verified_individually() {
     let dir = tempfile::tempdir().unwrap();
     let [one, two, three] = ["one", "two", "three"].map(|name| Keyfile::create(dir.path().join(name)).unwrap());
     let (mut keyring, _) = Keyring::create(golden::CLUSTER, &[&one, &two, &three], NOW).unwrap();
@@ -296,7 +296,7 @@ fn each_wrap_is_verified_by_itself() {
 }
 
 #[test]
-fn a_new_root_key_is_wrapped_by_all_and_the_old_wraps_are_gone() {
+fn root_rotation_replaces_all_wraps() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("one")).unwrap();
     let (dealt, shares) = Shamir::deal(2, 3).unwrap();
@@ -327,7 +327,7 @@ fn a_new_root_key_is_wrapped_by_all_and_the_old_wraps_are_gone() {
 }
 
 #[test]
-fn a_provider_that_fails_while_the_root_key_rotates_leaves_the_keyring_alone() {
+fn failed_root_rotation_leaves_keyring_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let one = Keyfile::create(dir.path().join("one")).unwrap();
     let two = Keyfile::create(dir.path().join("two")).unwrap();
@@ -340,7 +340,7 @@ fn a_provider_that_fails_while_the_root_key_rotates_leaves_the_keyring_alone() {
 }
 
 #[test]
-fn new_shares_are_valid_once_they_have_been_shown() {
+fn new_shares_take_effect_on_confirmation() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("one")).unwrap();
     let (old, old_shares) = Shamir::deal(2, 2).unwrap();
@@ -371,7 +371,7 @@ fn new_shares_are_valid_once_they_have_been_shown() {
 }
 
 #[test]
-fn a_wrong_share_is_named_by_the_unseal() {
+fn unseal_identifies_wrong_share() {
     let (dealt, shares) = Shamir::deal(2, 3).unwrap();
     let (keyring, _) = create(&dealt);
     let (_, foreign) = Shamir::deal(2, 3).unwrap();
@@ -385,7 +385,7 @@ fn a_wrong_share_is_named_by_the_unseal() {
 }
 
 #[test]
-fn a_failed_unseal_names_provider_and_cause() {
+fn unseal_error_names_provider_and_cause() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("root.key")).unwrap();
     let other = Keyfile::create(dir.path().join("other.key")).unwrap();
@@ -405,7 +405,7 @@ fn a_failed_unseal_names_provider_and_cause() {
 }
 
 #[test]
-fn terms_cannot_be_exchanged_with_each_other_or_between_clusters() {
+fn terms_are_bound_to_number_and_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("root.key")).unwrap();
     let (mut keyring, Unsealed { root, .. }) = create(&keyfile);
@@ -420,7 +420,7 @@ fn terms_cannot_be_exchanged_with_each_other_or_between_clusters() {
 }
 
 #[test]
-fn a_full_keyring_takes_no_more_terms() {
+fn full_keyring_rejects_new_terms() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("root.key")).unwrap();
     let (mut keyring, Unsealed { root, .. }) = create(&keyfile);
@@ -434,7 +434,7 @@ fn a_full_keyring_takes_no_more_terms() {
 }
 
 #[test]
-fn retired_terms_are_gone_and_the_newest_stays() {
+fn retiring_drops_old_terms_but_keeps_newest() {
     let dir = tempfile::tempdir().unwrap();
     let keyfile = Keyfile::create(dir.path().join("root.key")).unwrap();
     let (mut keyring, Unsealed { root, .. }) = create(&keyfile);

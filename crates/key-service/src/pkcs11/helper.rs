@@ -377,7 +377,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_iv_is_the_one_that_the_token_has_used() {
+    fn iv_comes_from_the_token() {
         let (given, zeros, sealed) = ([7; IV_BYTES], [0; IV_BYTES], vec![1; SEALED_BYTES]);
         assert_eq!(parts(&given, sealed.clone()), Some((given.to_vec(), sealed.clone())));
         for drawn in [vec![9; 12], vec![9; 16]] {

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_process_knows_what_this_one_was_told() {
+    fn rejection_survives_restart() {
         let dir = tempfile::tempdir().unwrap();
         let (file, note) = (dir.path().join("pin"), dir.path().join("refused-pin"));
         fs::write(&file, "123456").unwrap();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_note_that_cannot_be_written_or_read_hides_nothing_from_this_process() {
+    fn rejection_is_remembered_without_marker_file() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("pin");
         fs::write(&file, "123456").unwrap();

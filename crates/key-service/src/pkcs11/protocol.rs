@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_come_over_as_they_were() {
+    fn requests_round_trip() {
         for request in [
             Request::Open { module: b"/lib.so", token: b"t", key: b"k", pin_file: b"/pin", create: true },
             Request::Open { module: b"", token: b"", key: b"", pin_file: b"", create: false },
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_come_over_without_control_characters() {
+    fn responses_round_trip_without_control_characters() {
         let key = Answer::Done(Zeroizing::new(vec![1, 2, 3]));
         for answer in [key, Answer::Refused, Answer::PinRefused, Answer::NoKey, Answer::Failed("no token".to_owned())] {
             assert_eq!(Answer::decode(&answer.encode()), Some(answer));
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_over_the_bound_is_neither_written_nor_read() {
+    fn oversized_frames_are_rejected() {
         let too_long = vec![0; MAX_FRAME_BYTES + 1];
         let mut written = Vec::new();
         assert_eq!(write_frame(&mut written, &too_long).unwrap_err().kind(), io::ErrorKind::InvalidInput);
@@ -199,7 +199,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_make_a_parser_fail(bytes in vec(any::<u8>(), 0..2_048)) {
+        fn parsers_never_panic(bytes in vec(any::<u8>(), 0..2_048)) {
             if let Some(request) = Request::decode(&bytes) {
                 prop_assert_eq!(&request.encode()[..], &bytes[..]);
             }
@@ -208,7 +208,7 @@ mod tests {
         }
 
         #[test]
-        fn frames_come_over_one_after_the_other(frames in vec(vec(any::<u8>(), 0..300), 0..5)) {
+        fn frames_round_trip_in_order(frames in vec(vec(any::<u8>(), 0..300), 0..5)) {
             let mut pipe = Vec::new();
             frames.iter().for_each(|frame| write_frame(&mut pipe, frame).unwrap());
             let mut rest = pipe.as_slice();

@@ -89,12 +89,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn products_are_those_of_fips_197() {
+    fn products_match_fips_197() {
         assert_eq!((mul(0x57, 0x83), mul(0x57, 0x13), mul(0x57, 0x02)), (0xc1, 0xfe, 0xae));
     }
 
     #[test]
-    fn it_is_a_field() {
+    fn field_axioms_hold() {
         for a in 1..=255 {
             assert_eq!(mul(a, invert(a)), 1, "{a}");
             assert_eq!((mul(a, 1), mul(1, a), mul(a, 0), mul(0, a)), (a, a, 0, 0));
@@ -107,7 +107,7 @@ mod tests {
 
     /// With key byte 0x2a and coefficient 0x07, the share at x is 0x2a XOR (0x07 * x).
     #[test]
-    fn shares_are_the_values_of_the_polynomial() {
+    fn shares_are_polynomial_evaluations() {
         let key = LockedKey::copy_from(&[0x2a; KEY_BYTES]);
         let shares: Vec<LockedKey> = split(&key, 2, 3, |coefficients| coefficients.fill(0x07)).collect();
         for (share, value) in shares.iter().zip([0x2d, 0x24, 0x23]) {
@@ -119,7 +119,7 @@ mod tests {
 
     /// With one share missing, all keys are equally likely: exactly one polynomial fits each.
     #[test]
-    fn one_share_too_few_tells_nothing() {
+    fn shares_below_threshold_reveal_nothing() {
         let key = LockedKey::copy_from(&[0x99; KEY_BYTES]);
         let shares: Vec<LockedKey> = split(&key, 3, 5, crate::random::fill).collect();
         let mut keys = std::collections::BTreeSet::new();

@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_printed_share_is_the_recorded_one() {
+    fn text_encoding_matches_golden_file() {
         let golden = include_str!("../../../../tests/golden/key-service/share.txt");
         let recorded = golden.lines().find(|line| !line.starts_with('#')).unwrap();
         assert_eq!(share(0x5a).to_text().as_str(), recorded);
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn case_and_separators_do_not_count() {
+    fn parser_ignores_case_and_separators() {
         let printed = share(0xa7).to_text();
         let typed = printed.replace('-', " ").to_lowercase().replace('0', "o").replace('1', "l");
         assert!(is_same(&Share::parse(&typed).unwrap(), &share(0xa7)));
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn every_single_wrong_character_is_noticed() {
+    fn single_character_typos_are_detected() {
         let printed = share(0x3c).to_text();
         for place in PREFIX.len()..printed.len() {
             let right = printed.as_bytes()[place];
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_that_change_places_are_noticed() {
+    fn adjacent_transpositions_are_detected() {
         let printed: Vec<u8> = share(0x3c).to_text().bytes().filter(|byte| *byte != b'-').collect();
         for place in PREFIX.len()..printed.len() - 1 {
             let mut typed = printed.clone();
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn parse_errors_identify_the_problem() {
         let printed = share(1).to_text();
         let error = |text: &str| Share::parse(text).unwrap_err();
         assert_eq!(error(""), ShareFormatError::Prefix);
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn the_id_of_a_provider_names_the_set() {
+    fn provider_id_encodes_the_set() {
         let set = share(1).set;
         assert_eq!(ShareSet::of_provider_id(&set.provider_id()), Some(set));
         assert_eq!(ShareSet::of_provider_id("shamir-00"), None);
@@ -298,17 +298,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_the_parser_fail(text in "\\PC{0,200}") {
+        fn parser_never_panics(text in "\\PC{0,200}") {
             let _ = Share::parse(&text);
         }
 
         #[test]
-        fn texts_like_shares_make_no_share_by_chance(text in "CKS(-[0-9A-HJKMNP-TV-Z]{5}){16}") {
+        fn random_text_fails_the_checksum(text in "CKS(-[0-9A-HJKMNP-TV-Z]{5}){16}") {
             prop_assert!(Share::parse(&text).is_err());
         }
 
         #[test]
-        fn every_share_comes_back(
+        fn share_round_trips_through_text(
             secret in any::<[u8; 32]>(), set in any::<[u8; 8]>(), threshold in 2..=32u8, more in 0..=30u8, index in 1..=32u8
         ) {
             let count = (threshold + more).min(32);

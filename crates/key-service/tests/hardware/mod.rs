@@ -24,7 +24,7 @@ fn odd(hsm: &SoftHsm, quirk: &str) -> Pkcs11 {
 
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn tokens_that_draw_their_own_ivs_hold_the_root_key() {
+fn token_generated_ivs_are_supported() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
     for quirk in ["wants zeros", "appends"] {
@@ -40,7 +40,7 @@ fn tokens_that_draw_their_own_ivs_hold_the_root_key() {
 
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn a_pin_is_not_tried_when_a_wrong_one_would_lock_the_token() {
+fn pin_is_not_tried_on_final_attempt() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
     let refused = odd(&hsm, "final try").health().unwrap_err().to_string();
@@ -49,7 +49,7 @@ fn a_pin_is_not_tried_when_a_wrong_one_would_lock_the_token() {
 
 #[test]
 #[cfg_attr(not(feature = "softhsm"), ignore = "needs SoftHSM; see cargo xtask test")]
-fn a_silent_slot_hides_no_token_and_a_new_code_for_a_wrong_tag_is_understood() {
+fn unresponsive_slot_and_newer_error_codes_are_handled() {
     let hsm = SoftHsm::new();
     hsm.with_key("root");
     odd(&hsm, "silent slot").health().unwrap();

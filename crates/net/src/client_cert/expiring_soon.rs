@@ -53,7 +53,7 @@ mod tests {
     const DAY: Duration = Duration::from_hours(24);
 
     #[test]
-    fn a_client_is_told_of_in_the_last_month_of_its_certificate_until_it_renews_it_or_stays_away() {
+    fn expiring_client_is_reported_until_renewed_or_gone() {
         let (seen, now) = (SeenClients::default(), SystemTime::UNIX_EPOCH + 20_000 * DAY);
         let told = |now| seen.ending(now).into_iter().map(|(uri, _)| uri.to_string()).collect::<Vec<_>>();
         let of_a_year = |end: SystemTime| end - 365 * DAY..=end;

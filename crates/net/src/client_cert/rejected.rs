@@ -114,7 +114,7 @@ mod tests {
     use crate::pki::{CertificateAuthority, LEAF_VALIDITY};
 
     #[test]
-    fn a_certificate_that_is_not_valid_now_is_told_with_its_date() {
+    fn validity_errors_include_the_date() {
         let issued = UNIX_EPOCH + Duration::from_secs(1_790_000_000);
         let authority = CertificateAuthority::create("clients", issued).unwrap();
         let client = authority.issue_client("spiffe://corp/billing", "billing", issued).unwrap();
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_told_once_in_a_while_and_many_are_not_told_at_all() {
+    fn log_throttle_limits_repeats_and_names() {
         let told = Lately::default();
         assert!(told.is_due("a") && !told.is_due("a") && told.is_due("b"));
         assert_eq!((0..1_000).filter(|name| told.is_due(&name.to_string())).count(), NAMES - 2);

@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_document_comes_from_whom_the_authorities_speak_for_and_within_its_bounds() {
+    async fn fetch_enforces_trust_and_limits() {
         let (port, ca) = server().await;
         let at = |path: &str| format!("https://localhost:{port}{path}");
         let get = async |path: &str, most: usize| fetch(&asked(&at(path), &ca, most), |_, _| true).await;
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_message_goes_with_the_credential_of_its_sender_and_neither_is_printed() {
+    async fn credential_and_body_are_sent_but_redacted() {
         let (port, ca) = server().await;
         let address = format!("https://localhost:{port}/review");
         let [credential, broken, message] =

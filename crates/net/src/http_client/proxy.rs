@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_proxy_is_an_error_without_the_password() {
+    fn invalid_proxy_error_omits_password() {
         for url in ["socks5://user:hunter2@proxy:1080", "http://user:hunter2 @proxy", "ftp://proxy"] {
             let error = format!("{:?}", selected(&[("HTTPS_PROXY", url)], "https://store.test/").unwrap_err());
             assert!(error.contains("HTTPS_PROXY") && !error.contains("hunter2"), "{error}");
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn https_is_tunneled_and_only_the_proxy_sees_its_password() {
+    async fn https_tunnel_hides_proxy_password_from_target() {
         let authority = CertificateAuthority::create("store", SystemTime::now()).unwrap();
         let own = authority.issue_server(&["store.test".to_owned()], SystemTime::now()).unwrap();
         let (ca, _) = authority.to_pem();
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn plain_http_is_forwarded_and_a_refused_tunnel_names_the_proxy() {
+    async fn http_is_forwarded_and_tunnel_errors_name_proxy() {
         let (listener, proxy) = listen().await;
         let refuse = async || {
             let mut socket = listener.accept().await.unwrap().0;

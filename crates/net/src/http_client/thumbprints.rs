@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_is_trusted_by_a_certificate_of_its_chain_and_only_under_its_name_and_in_its_time() {
+    fn thumbprint_trust_checks_host_and_validity() {
         let now = SystemTime::now();
         let authority = CertificateAuthority::create("identity", now).unwrap();
         let server = der(&authority.issue_server(&["idp.example".to_owned()], now).unwrap().certificate);

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn unread_responses_of_one_source_do_not_block_another() {
+    async fn unread_responses_do_not_block_other_sources() {
         let room = FairPool::new(PoolLimits { capacity: 1 << 20, share_percent: 90, waiters: 0 });
         let [greedy, other] = [1, 2].map(|host| Unsent::new(room.clone(), source(host)));
         let _unread: Vec<_> = std::iter::from_fn(|| greedy.keep(answer(0)).ok()).collect();
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_takes_room_until_its_last_bytes_are_gone() {
+    async fn response_is_charged_until_last_chunk_drops() {
         let (room, line) = line(2 * OVERHEAD_BYTES + 100);
         let mut one = line.keep(answer(100)).unwrap().into_body();
         assert_eq!(one.size_hint().exact(), Some(100));
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_tells_its_size_elsewhere_is_counted_by_that() {
+    async fn size_extension_overrides_size_hint() {
         let (room, line) = line(1 << 20);
         let mut streamed = answer(0);
         streamed.extensions_mut().insert(AnswerBytes(1 << 19));
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_endless_answer_waits_only_with_messages_that_are_not_taken() {
+    async fn stream_is_charged_only_for_unread_messages() {
         let (room, line) = line(2 * OVERHEAD_BYTES);
         let messages = futures_util::stream::iter(["one", "two", "three"].map(Ok::<_, std::io::Error>));
         let mut endless = Response::new(Body::from_stream(messages));
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_message_with_leisure_may_wait_that_much_longer() {
+    async fn extra_send_time_delays_timeout() {
         let (_, line) = line(1 << 20);
         let mut endless = answer(1);
         endless.extensions_mut().insert(Endless);
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_line_is_stuck_once_its_oldest_answer_has_waited_too_long() {
+    async fn queue_stalls_when_oldest_response_times_out() {
         let (_, line) = line(1 << 20);
         let patience = Duration::from_secs(10);
         let stuck = tokio::spawn({

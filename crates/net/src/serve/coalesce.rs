@@ -141,13 +141,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn small_answers_share_a_write() {
+    async fn small_responses_share_a_write() {
         assert_eq!(writes(500, false).await, ANSWERS, "if `h2` gathers them by itself, delete this file");
         assert_eq!(writes(500, true).await, 1);
     }
 
     #[tokio::test]
-    async fn a_large_answer_still_takes_one_write() {
+    async fn large_response_takes_one_write() {
         assert_eq!(writes(4_000, true).await, ANSWERS);
     }
 }

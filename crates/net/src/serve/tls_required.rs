@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_without_tls_is_told_so() {
+    async fn plaintext_request_gets_https_hint() {
         let answer_to = |method: &str| format!("{method} / HTTP/1.1\r\nHost: localhost\r\n\r\n");
         for method in ["GET", "POST"] {
             let answer = answer(answer_to(method).as_bytes()).await.unwrap();

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn case_does_not_count_and_wildcards_are_of_the_name() {
+    fn matching_ignores_case_and_supports_wildcards() {
         let action = "secretsmanager:GetSecretValue";
         for (pattern, fits) in [
             ("*", true),
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hint_drops_nothing_that_is_meant() {
+    fn hint_has_no_false_negatives() {
         let names: Vec<String> = (0..2_000).map(|number| format!("service{}:Action{number}", number % 70)).collect();
         for name in &names {
             assert!(has(&[name], &name.to_uppercase()), "{name}");
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_action_is_none() {
+    fn invalid_actions_are_rejected() {
         let long = format!("kms:{}", "a".repeat(200));
         for bad in ["", "kms", "kms:", ":Decrypt", "kms:De*", "*", "kms:a:b", "kms: Decrypt", "kms:Dé", &long] {
             assert!(RequestAction::parse(bad).is_none(), "{bad}");

@@ -11,7 +11,7 @@ fn codes(members: &str, kind: Kind) -> Vec<&'static str> {
 }
 
 #[test]
-fn a_least_privilege_policy_has_no_findings() {
+fn least_privilege_policy_has_no_findings() {
     let condition = r#","Condition":{"StringEquals":{"secretsmanager:VersionStage":"AWSCURRENT","aws:ResourceTag/team":"${aws:PrincipalTag/team}"}}"#;
     assert_eq!(codes(&format!(r#""Effect":"Allow",{REST}{condition}"#), Kind::Identity), [""; 0]);
     let principal = r#""Principal":{"AWS":"arn:aws:iam::111122223333:role/app"}"#;
@@ -19,7 +19,7 @@ fn a_least_privilege_policy_has_no_findings() {
 }
 
 #[test]
-fn each_finding_has_its_statement() {
+fn statement_problems_are_reported() {
     for (code, members) in [
         ("ALLOWS_EVERYTHING", r#""Effect":"Allow","Action":"*","Resource":"*""#),
         ("ALLOWS_A_WHOLE_SERVICE", r#""Effect":"Allow","Action":"secretsmanager:*","Resource":"*""#),
@@ -56,7 +56,7 @@ fn each_finding_has_its_statement() {
 }
 
 #[test]
-fn each_condition_has_its_finding() {
+fn condition_problems_are_reported() {
     for (code, effect, condition) in [
         ("MFA_DENY_WITHOUT_IF_EXISTS", "Deny", r#"{"Bool":{"aws:multifactorauthpresent":"false"}}"#),
         ("MFA_ALLOW_WITH_IF_EXISTS", "Allow", r#"{"BoolIfExists":{"aws:MultiFactorAuthPresent":true}}"#),
@@ -75,7 +75,7 @@ fn each_condition_has_its_finding() {
 }
 
 #[test]
-fn what_is_said_rightly_is_not_found() {
+fn correct_conditions_have_no_findings() {
     for (effect, condition) in [
         ("Deny", r#"{"BoolIfExists":{"aws:MultiFactorAuthPresent":"false"}}"#),
         ("Allow", r#"{"Bool":{"aws:MultiFactorAuthPresent":"true"}}"#),
@@ -94,7 +94,7 @@ fn what_is_said_rightly_is_not_found() {
 }
 
 #[test]
-fn principals_have_their_findings() {
+fn principal_problems_are_reported() {
     let secret = r#""Action":"secretsmanager:GetSecretValue","Resource":"*""#;
     for (codes_wanted, kind, members) in [
         (vec!["ALLOWS_EVERYBODY"], Kind::Resource, format!(r#""Effect":"Allow","Principal":"*",{secret}"#)),
@@ -132,7 +132,7 @@ fn principals_have_their_findings() {
 }
 
 #[test]
-fn the_old_version_is_told_and_what_it_does_to_variables() {
+fn old_version_and_its_variables_are_reported() {
     let text = r#"{"Statement":[{"Effect":"Deny","Action":"kms:*","Resource":"*"},
 {"Sid":"own","Effect":"Deny","Action":"kms:*","Resource":"arn:aws:kms:*:*:key/${aws:username}"}]}"#;
     let lints = lint(&Policy::parse(text, Kind::Identity).unwrap(), Kind::Identity);
@@ -142,7 +142,7 @@ fn the_old_version_is_told_and_what_it_does_to_variables() {
 }
 
 #[test]
-fn the_keys_of_secrets_manager_are_those_of_aws() {
+fn secrets_manager_keys_match_aws() {
     let table: serde_json::Value = serde_json::from_str(include_str!("condition-keys.json")).unwrap();
     let conditions = table["conditions"].as_object().unwrap();
     for (action, of_it) in table["actions"].as_object().unwrap() {

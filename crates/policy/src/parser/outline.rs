@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn statements_are_found_however_they_are_written() {
+    fn statements_are_found_in_any_layout() {
         assert_eq!(spans(r#"{"Id":"é\"{[","Statement":{"a":{"b":[1]}}}"#), [r#"{"a":{"b":[1]}}"#]);
         assert_eq!(
             spans("{\"Statement\":[\n {\"a\":[{}]} ,\n{\"b\":\"}\"}],\"Id\":\"\"}"),
@@ -125,14 +125,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_document_has_no_panic() {
+    fn malformed_input_does_not_panic() {
         for text in ["", "]]]]", "}{", "\"", "\"\\", "[[{]}", "{\"a\":[}]"] {
             let _ = read(text);
         }
     }
 
     #[test]
-    fn depth_and_texts_are_bounded_with_their_place() {
+    fn limit_errors_include_position() {
         let deep = format!("{{\n{}", "[".repeat(1_000));
         let error = read(&deep).unwrap_err();
         assert_eq!((error.line, error.column), (2, Policy::DEPTH + 1));

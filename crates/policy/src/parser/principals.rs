@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn principals_are_replaced_and_all_else_stays_as_it_was_written() {
+    fn only_principals_are_replaced() {
         let text = r#"{ "Id":"a/b", "Statement" : [ {"Sid":"a/b", "Principal": {"AWS" : ["a\/b", "c", "a/b"], "Service": "a/b"},
             "Resource": "a/b", "Condition": {"StringEquals": {"aws:PrincipalArn": "a/b", "x:\"": "a/b"}} },
             {"NotPrincipal":{"AWS":"a/b"}} ] }"#;
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_policy_comes_back_as_it_is() {
+    fn malformed_input_is_returned_unchanged() {
         for text in ["", "\"", "\"\\", "]}", "{\"a", "é\"é\"é", "{{{[[["] {
             assert_eq!(replaced(text), text);
         }

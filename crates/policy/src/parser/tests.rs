@@ -34,7 +34,7 @@ fn statement(members: &str) -> String {
 const REST: &str = r#""Effect":"Allow","Principal":"*","Action":"*","Resource":"*""#;
 
 #[test]
-fn a_document_is_read_as_it_is_written() {
+fn valid_document_is_parsed() {
     let policy = resource(GOOD).unwrap();
     assert_eq!((policy.version, policy.id.as_deref()), (Version::V2012, Some("team")));
     let [read, rest] = policy.statements.as_slice() else { panic!("{policy:?}") };
@@ -50,7 +50,7 @@ fn a_document_is_read_as_it_is_written() {
 }
 
 #[test]
-fn any_number_of_statements_have_an_empty_sid_which_is_none() {
+fn empty_sid_is_treated_as_absent() {
     for kind in [Kind::Identity, Kind::Resource, Kind::Trust] {
         let members = match kind {
             Kind::Identity => r#""Effect":"Allow","Action":"*","Resource":"*""#,
@@ -64,12 +64,12 @@ fn any_number_of_statements_have_an_empty_sid_which_is_none() {
 }
 
 #[test]
-fn without_a_version_the_old_one_is_meant() {
+fn version_defaults_to_2008() {
     assert_eq!(resource(&statement(REST)).unwrap().version, Version::V2008);
 }
 
 #[test]
-fn what_is_wrong_is_said_with_its_place() {
+fn errors_include_position() {
     let error = resource("{\n  \"Statement\": [],\n  \"Verzion\": 1\n}").unwrap_err();
     assert_eq!((error.what.as_str(), error.line), ("the policy has no statements", 2));
     let error = resource("{\n  \"Verzion\": 1\n}").unwrap_err();
@@ -77,7 +77,7 @@ fn what_is_wrong_is_said_with_its_place() {
 }
 
 #[test]
-fn every_departure_from_the_grammar_is_refused() {
+fn grammar_violations_are_rejected() {
     let long = "x".repeat(200);
     let cases = [
         ("", "EOF"),
@@ -129,7 +129,7 @@ fn every_departure_from_the_grammar_is_refused() {
 }
 
 #[test]
-fn a_principal_that_is_none_is_told_apart() {
+fn unsupported_principal_is_flagged() {
     for principal in
         [r#""alice""#, r#"{"AWS":"arn:aws:iam::123456789012:user/*"}"#, r#"{"Aws":"*"}"#, r#"{"Service":"lambda"}"#]
     {
@@ -140,7 +140,7 @@ fn a_principal_that_is_none_is_told_apart() {
 }
 
 #[test]
-fn each_kind_of_policy_has_its_elements() {
+fn required_elements_depend_on_kind() {
     let full = statement(REST);
     let without_principal = statement(r#""Effect":"Allow","Action":"*","Resource":"*""#);
     let without_resource = statement(r#""Effect":"Allow","Principal":"*","Action":"*""#);
@@ -156,26 +156,26 @@ fn each_kind_of_policy_has_its_elements() {
 }
 
 #[test]
-fn statements_are_bounded() {
+fn statement_count_is_limited() {
     let of = |count: usize| format!(r#"{{"Statement":[{}]}}"#, vec![format!("{{{REST}}}"); count].join(","));
     assert!(resource(&of(Policy::STATEMENTS)).is_ok());
     assert!(resource(&of(Policy::STATEMENTS + 1)).unwrap_err().what.contains("more than 1000 statements"));
 }
 
 #[test]
-fn depth_is_refused_and_not_followed() {
+fn deep_nesting_is_rejected() {
     let deep = format!(r#"{{"Statement":{}"#, "[".repeat(20_000));
     assert!(resource(&deep).is_err());
 }
 
 proptest! {
     #[test]
-    fn no_text_is_a_panic(text in "[\\[\\]{}:,\" a-zA-Z0-9*]{0,200}") {
+    fn arbitrary_input_does_not_panic(text in "[\\[\\]{}:,\" a-zA-Z0-9*]{0,200}") {
         let _ = resource(&text);
     }
 
     #[test]
-    fn no_damage_to_a_document_is_a_panic(at in 0..GOOD.len(), with in any::<char>()) {
+    fn corrupted_document_does_not_panic(at in 0..GOOD.len(), with in any::<char>()) {
         let mut text: String = GOOD.chars().take(at).collect();
         text.push(with);
         text.extend(GOOD.chars().skip(at + 1));

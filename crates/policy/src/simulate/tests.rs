@@ -18,7 +18,7 @@ fn entry(key: &str, kind: &str, values: &[&str]) -> ContextEntry {
 }
 
 #[test]
-fn every_pair_has_a_result_with_the_statements_behind_it() {
+fn each_pair_reports_matched_statements() {
     let read = policy(
         r#"{"Sid":"a","Effect":"Allow","Action":"secretsmanager:Get*","Resource":"*"},
            {"Sid":"b","Effect":"Deny","Action":"*","Resource":"*","Condition":{"Bool":{"aws:SecureTransport":"false"}}}"#,
@@ -66,7 +66,7 @@ fn every_pair_has_a_result_with_the_statements_behind_it() {
 }
 
 #[test]
-fn the_user_name_comes_from_the_caller_unless_it_is_given() {
+fn username_defaults_to_caller() {
     let own = policy(
         r#"{"Effect":"Allow","Action":"secretsmanager:GetSecretValue",
             "Resource":"arn:aws:secretsmanager:*:*:secret:${aws:username}/*"}"#,
@@ -93,7 +93,7 @@ fn the_user_name_comes_from_the_caller_unless_it_is_given() {
 }
 
 #[test]
-fn a_boundary_and_a_policy_of_the_resource_count() {
+fn boundary_and_resource_policy_apply() {
     let all = policy(r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#, Kind::Identity);
     let narrow = policy(r#"{"Effect":"Allow","Action":"kms:*","Resource":"*"}"#, Kind::Identity);
     let to_alice = policy(
@@ -128,7 +128,7 @@ fn a_boundary_and_a_policy_of_the_resource_count() {
 }
 
 #[test]
-fn what_cannot_be_simulated_is_refused() {
+fn invalid_simulations_are_rejected() {
     let open = policy(r#"{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}"#, Kind::Resource);
     let plain = Simulation { actions: &["kms:Decrypt"], ..Simulation::default() };
     let number = [entry("a:b", "numeric", &["ten"])];
@@ -158,7 +158,7 @@ fn what_cannot_be_simulated_is_refused() {
 }
 
 #[test]
-fn entries_have_the_types_of_aws() {
+fn parses_aws_context_key_types() {
     for name in [
         "string",
         "stringList",

@@ -75,7 +75,7 @@ fn subject_pattern_must_name_an_owner() {
 }
 
 #[test]
-fn conditions_that_a_stranger_can_meet_do_not_count() {
+fn conditions_that_anyone_can_meet_are_ignored() {
     for condition in [
         "",
         r#"{"StringEquals":{"@aud":"sts.amazonaws.com"}}"#,

@@ -119,7 +119,7 @@ fn from_env(variable: &str) -> Option<u64> {
 }
 
 #[test]
-fn the_evaluator_and_the_reference_agree() {
+fn evaluator_matches_reference() {
     let first = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     let cases = 5_000 * from_env("CONCLAVE_TEST_SCALE").unwrap_or(1);
     let mut outcomes: BTreeMap<(&str, &str), u64> = BTreeMap::new();

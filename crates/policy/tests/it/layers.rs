@@ -110,7 +110,7 @@ const LACKS: Outcome = Outcome::ImplicitDeny;
 const DENIED: Outcome = Outcome::ExplicitDeny;
 
 #[test]
-fn one_deny_anywhere_outweighs_every_allow() {
+fn explicit_deny_overrides_every_allow() {
     let open = of_resource("Allow", &named(ALICE));
     let closed = of_resource("Deny", r#""Principal":"*""#);
     let both = format!("{ALLOW},{DENY}");
@@ -135,7 +135,7 @@ fn one_deny_anywhere_outweighs_every_allow() {
 }
 
 #[test]
-fn every_limit_must_allow_what_an_identity_policy_allows() {
+fn every_limiting_layer_must_allow() {
     let given = Given { identity: ALLOW, ..Given::default() };
     assert_eq!(decided(alice(), Given::default()), (LACKS, Layer::Identity));
     assert_eq!(decided(alice(), given), (ALLOWED, Layer::Identity));
@@ -150,7 +150,7 @@ fn every_limit_must_allow_what_an_identity_policy_allows() {
 }
 
 #[test]
-fn how_closely_a_resource_names_who_asks_decides_which_limits_count() {
+fn principal_specificity_decides_which_limits_apply() {
     let account = of_resource("Allow", &named(HOME));
     let role = of_resource("Allow", &named(ROLE));
     let exactly = of_resource("Allow", &named(SESSION));
@@ -179,7 +179,7 @@ fn how_closely_a_resource_names_who_asks_decides_which_limits_count() {
 }
 
 #[test]
-fn across_accounts_both_sides_must_allow() {
+fn cross_account_requires_both_sides() {
     for principal in [HOME, ALICE, "*"] {
         let open = of_resource("Allow", &named(principal));
         let given = Given { identity: ALLOW, resource: Some(&open), is_abroad: true, ..Given::default() };
@@ -199,7 +199,7 @@ fn across_accounts_both_sides_must_allow() {
 }
 
 #[test]
-fn root_is_limited_at_home_by_guardrails_only() {
+fn only_guardrails_limit_root_in_own_account() {
     let closed = of_resource("Deny", r#""Principal":"*""#);
     let given = Given { resource: Some(&closed), ..Given::default() };
     assert_eq!(decided(root(), given), (ALLOWED, Layer::Root));
@@ -209,7 +209,7 @@ fn root_is_limited_at_home_by_guardrails_only() {
 }
 
 #[test]
-fn a_key_is_closed_to_whom_its_policy_does_not_open_it() {
+fn key_policy_must_allow_access() {
     let key = Given { identity: ALLOW, rule: Some(Rule::KeyPolicy), ..Given::default() };
     let role_only = of_resource("Allow", &named(ROLE));
     let account = of_resource("Allow", &named(HOME));
@@ -227,7 +227,7 @@ fn a_key_is_closed_to_whom_its_policy_does_not_open_it() {
 }
 
 #[test]
-fn a_grant_allows_what_no_policy_does_and_lifts_no_denial() {
+fn grant_allows_but_never_overrides_deny() {
     let granted = Given { rule: Some(Rule::KeyPolicy), granted: true, ..Given::default() };
     assert_eq!(decided(alice(), granted), (ALLOWED, Layer::Grant));
     assert_eq!(decided(session(), granted), (ALLOWED, Layer::Grant));
@@ -240,7 +240,7 @@ fn a_grant_allows_what_no_policy_does_and_lifts_no_denial() {
 }
 
 #[test]
-fn a_role_is_assumed_by_whom_it_trusts() {
+fn assume_role_requires_trust() {
     let trust = |principal: &str| {
         let text = format!(r#"{{"Statement":{{"Effect":"Allow",{principal},"Action":"sts:AssumeRole"}}}}"#);
         Policy::parse(&text, Kind::Trust).unwrap().resolve(id_of)
@@ -267,7 +267,7 @@ fn a_role_is_assumed_by_whom_it_trusts() {
 }
 
 #[test]
-fn a_namesake_made_later_inherits_nothing() {
+fn recreated_principal_inherits_nothing() {
     let new_alice = Subject { kind: SubjectKind::User { id: Some("AIDAAAAAAAAAAAAAAAAA9") }, ..alice() };
     let new_session = Subject { kind: SubjectKind::Session { role_id: Some("AROAAAAAAAAAAAAAAAAA9") }, ..session() };
     for (old, new, principal) in [
@@ -292,7 +292,7 @@ fn a_namesake_made_later_inherits_nothing() {
 }
 
 #[test]
-fn a_denial_for_everybody_else_spares_only_whom_it_lists_in_full() {
+fn not_principal_deny_exempts_only_fully_listed_callers() {
     let denial = |list: &[&str]| {
         let list: Vec<String> = list.iter().map(|name| format!("{name:?}")).collect();
         of_resource("Deny", &format!(r#""NotPrincipal":{{"AWS":[{}]}}"#, list.join(",")))
@@ -319,7 +319,7 @@ fn a_denial_for_everybody_else_spares_only_whom_it_lists_in_full() {
 }
 
 #[test]
-fn an_allow_for_everybody_else_leaves_out_whoever_is_covered() {
+fn not_principal_allow_excludes_covered_callers() {
     for (principal, outcome) in [(HOME, LACKS), (ALICE, LACKS), (ABROAD, ALLOWED), (ROLE, ALLOWED)] {
         let open = of_resource("Allow", &format!(r#""NotPrincipal":{{"AWS":"{principal}"}}"#));
         let given = Given { resource: Some(&open), ..Given::default() };
@@ -328,7 +328,7 @@ fn an_allow_for_everybody_else_leaves_out_whoever_is_covered() {
 }
 
 #[test]
-fn who_one_is_may_always_be_asked() {
+fn get_caller_identity_is_always_allowed() {
     let given = Given { identity: DENY, guardrail: Some(DENY), ..Given::default() };
     assert_eq!(decided_on(alice(), "sts:GetCallerIdentity", given), (ALLOWED, Layer::Unconditional));
     assert_eq!(decided_on(alice(), "STS:getcalleridentity", given), (ALLOWED, Layer::Unconditional));
@@ -338,7 +338,7 @@ fn who_one_is_may_always_be_asked() {
 }
 
 #[test]
-fn what_lists_needs_a_statement_about_everything() {
+fn list_actions_require_wildcard_resource() {
     let context = Context::new();
     let outcome = |resource: &str| {
         let policy = policy(&format!(r#"{{"Effect":"Allow","Action":"secretsmanager:ListSecrets",{resource}}}"#));
@@ -358,7 +358,7 @@ fn what_lists_needs_a_statement_about_everything() {
 }
 
 #[test]
-fn a_decision_names_the_statement() {
+fn decision_identifies_statement() {
     let (first, second) = (policy(OTHER), policy(&format!("{OTHER},{ALLOW},{ALLOW}").replacen("yes", "mine", 1)));
     let identity = [Named { name: "first", policy: &first }, Named { name: "second", policy: &second }];
     let layers = Layers { identity: &identity, ..Layers::default() };
@@ -368,7 +368,7 @@ fn a_decision_names_the_statement() {
 }
 
 #[test]
-fn an_explanation_says_what_is_missing() {
+fn explanation_reports_what_is_missing() {
     let near = policy(
         r#"{"Sid":"near","Effect":"Allow","Action":"secretsmanager:Get*",
             "Resource":"arn:aws:secretsmanager:*:*:secret:prod/${aws:PrincipalTag/team}*",

@@ -13,7 +13,7 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
-fn twenty_kilobytes_that_lie_a_thousand_deep_are_refused_at_once() {
+fn deeply_nested_document_is_rejected() {
     for (open, close) in [("[", "]"), (r#"{"Statement":"#, "}"), (r#"{"a":["#, "]}")] {
         let deep = open.repeat(1_000);
         let padding = " ".repeat(20_480_usize.saturating_sub(deep.len() + 1_000 * close.len() + 1));
@@ -33,7 +33,7 @@ fn twenty_kilobytes_that_lie_a_thousand_deep_are_refused_at_once() {
 }
 
 #[test]
-fn ten_thousand_statements_are_refused() {
+fn too_many_statements_are_rejected() {
     let all = vec![format!("{{{REST}}}"); 10_000].join(",");
     let what = refused(&format!(r#"{{"Statement":[{all}]}}"#));
     assert_eq!(what, "the policy has more than 10000 texts");
@@ -45,14 +45,14 @@ fn ten_thousand_statements_are_refused() {
 }
 
 #[test]
-fn a_hundred_thousand_values_are_refused() {
+fn too_many_values_are_rejected() {
     let values = vec!["\"x\""; 100_000].join(",");
     let text = format!(r#"{{"Statement":{{{REST},"Condition":{{"StringEquals":{{"a:b":[{values}]}}}}}}}}"#);
     assert_eq!(refused(&text), "the policy has more than 10000 texts");
 }
 
 #[test]
-fn a_nul_ends_nothing() {
+fn nul_does_not_terminate_strings() {
     // Raw control characters are invalid JSON. Escaped ones are ordinary characters.
     assert!(refused("{\"Statement\":{\"Sid\":\"a\0b\"}}").contains("control character"));
     for (member, what) in [
@@ -83,7 +83,7 @@ fn decided(policy: &Policy, resource: &str) -> Outcome {
 }
 
 #[test]
-fn odd_unicode_is_text_or_is_refused() {
+fn unusual_unicode_is_literal_or_rejected() {
     // A lone surrogate is not a character.
     assert!(Policy::parse(r#"{"Id":"\ud800","Statement":{}}"#, Kind::Identity).is_err());
     // Homoglyphs in an element name, and a byte order mark.
@@ -106,7 +106,7 @@ fn odd_unicode_is_text_or_is_refused() {
 }
 
 #[test]
-fn duplicates_and_strangers_are_refused_with_their_place() {
+fn duplicate_and_unknown_elements_report_position() {
     for (text, line, what) in [
         ("{\n\"Statement\": [],\n\"Id\":\"\"}", 2, "the policy has no statements"),
         ("{\"Version\":\"2012-10-17\",\n\n\"version\":1}", 3, "\"version\" is not an element of a policy"),
@@ -133,7 +133,7 @@ fn duplicates_and_strangers_are_refused_with_their_place() {
 }
 
 #[test]
-fn numbers_that_json_does_not_keep_are_refused() {
+fn lossy_json_numbers_are_rejected() {
     let read = |number: &str| {
         let text = format!(r#"{{"Statement":{{{REST},"Condition":{{"NumericEquals":{{"a:b":{number}}}}}}}}}"#);
         Policy::parse(&text, Kind::Identity).map(|policy| policy.statements()[0].conditions[0].values.concat())
@@ -154,7 +154,7 @@ fn numbers_that_json_does_not_keep_are_refused() {
 
 /// A 100,000-character pattern against an 800,000-character value, both attacker-controlled.
 #[test]
-fn what_would_take_too_long_to_find_out_is_in_doubt() {
+fn over_budget_match_fails_closed() {
     let outcome = |pattern: &str, agent: &str| {
         let condition = format!(r#""Condition":{{"StringLike":{{"aws:UserAgent":"{pattern}"}}}}"#);
         let on = r#""Action":"kms:Decrypt","Resource":"*""#;
@@ -183,7 +183,7 @@ fn what_would_take_too_long_to_find_out_is_in_doubt() {
 /// Every match here succeeds with a full budget and is indeterminate with an exhausted one. Action patterns cost steps
 /// too.
 #[test]
-fn a_decision_takes_its_steps_from_the_request() {
+fn decisions_consume_request_budget() {
     let pattern = "?*".repeat(1_000);
     let text = format!(
         r#"{{"Statement":[{{"Effect":"Allow","Action":"kms:{pattern}x","Resource":"*"}},

@@ -101,12 +101,12 @@ fn from_env(variable: &str) -> Option<u64> {
 }
 
 #[test]
-fn every_document_of_the_corpus_is_used_without_a_panic() {
+fn corpus_does_not_panic() {
     corpus().iter().for_each(|text| use_it(text));
 }
 
 #[test]
-fn no_damaged_document_is_a_panic() {
+fn mutated_documents_do_not_panic() {
     let corpus = corpus();
     let first = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     let most = 5_000 * from_env("CONCLAVE_TEST_SCALE").unwrap_or(1);

@@ -66,7 +66,7 @@ fn decided(statement: serde_json::Value, action: &str, resource: &str, context: 
 }
 
 #[test]
-fn a_name_means_itself() {
+fn names_match_byte_for_byte() {
     let own = format!("{PREFIX}prod/db-AbCdEf");
     assert!(allows(&own, &own));
     for other in LOOKALIKES {
@@ -80,7 +80,7 @@ fn a_name_means_itself() {
 }
 
 #[test]
-fn a_denied_folder_is_denied_by_its_bytes_and_allowed_ones_reach_no_other() {
+fn path_prefixes_match_byte_for_byte() {
     let folder = format!("{PREFIX}prod/*");
     for (name, inside) in [
         ("prod/db-AbCdEf", true),
@@ -131,7 +131,7 @@ fn unicode_forms_are_different_names() {
 }
 
 #[test]
-fn parts_of_an_arn_do_not_run_into_each_other() {
+fn wildcards_respect_arn_fields() {
     let own = format!("{PREFIX}a:b-AbCdEf");
     for (pattern, fits) in [
         ("arn:aws:secretsmanager:*:111122223333:secret:a*", true),
@@ -152,7 +152,7 @@ fn parts_of_an_arn_do_not_run_into_each_other() {
 }
 
 #[test]
-fn a_tag_cannot_be_a_pattern_or_a_path() {
+fn tag_values_are_not_patterns_or_paths() {
     let pattern = format!("{PREFIX}${{aws:PrincipalTag/team}}/*");
     for (tag, reads_prod) in [
         ("prod", true),
@@ -176,7 +176,7 @@ fn a_tag_cannot_be_a_pattern_or_a_path() {
 }
 
 #[test]
-fn actions_ignore_ascii_case_and_nothing_else() {
+fn actions_ignore_only_ascii_case() {
     let statement = || json!({"Effect": "Allow", "Action": "secretsmanager:GetSecretValue", "Resource": "*"});
     let outcome = |action| decided(statement(), action, "*", &Context::new());
     for same in ["secretsmanager:GetSecretValue", "SECRETSMANAGER:GETSECRETVALUE", "SecretsManager:getsecretvalue"] {
@@ -202,7 +202,7 @@ fn actions_ignore_ascii_case_and_nothing_else() {
 }
 
 #[test]
-fn condition_values_mean_themselves() {
+fn condition_values_are_not_normalized() {
     let holds = |operator: &str, wanted: &str, given: &str| {
         let condition = json!({operator: {"aws:ResourceTag/Team": wanted}});
         let statement = json!({"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": condition});
@@ -222,7 +222,7 @@ fn condition_values_mean_themselves() {
 }
 
 #[test]
-fn two_tags_that_differ_in_case_open_nothing() {
+fn tags_differing_in_case_fail_closed() {
     let condition = json!({"StringEquals": {"aws:ResourceTag/env": "dev"}});
     let negated = json!({"StringNotEquals": {"aws:ResourceTag/env": "prod"}});
     let mut context = Context::new();
@@ -242,7 +242,7 @@ fn two_tags_that_differ_in_case_open_nothing() {
 }
 
 #[test]
-fn a_resource_named_by_an_ambiguous_tag_is_every_one_to_a_deny_and_none_to_an_allow() {
+fn ambiguous_resource_variable_fails_closed() {
     let mut context = Context::new();
     context.set("aws:PrincipalTag/team", "prod");
     context.set("aws:PrincipalTag/Team", "dev");

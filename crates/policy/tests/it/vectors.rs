@@ -44,7 +44,7 @@ fn evaluated(vector: &Value) -> Result<Outcome, Malformed> {
 }
 
 #[test]
-fn every_vector_is_decided_as_it_says() {
+fn evaluator_matches_vectors() {
     let vectors: Vec<Value> = serde_json::from_str(VECTORS).unwrap();
     assert_eq!(vectors.len(), 45);
     for vector in &vectors {
@@ -69,7 +69,7 @@ fn every_vector_is_decided_as_it_says() {
 }
 
 #[test]
-fn the_reference_decides_them_so_too() {
+fn reference_matches_vectors() {
     let vectors: Vec<Value> = serde_json::from_str(VECTORS).unwrap();
     for vector in &vectors {
         let arn = vector["principal"].as_str().unwrap();

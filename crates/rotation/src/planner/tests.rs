@@ -42,7 +42,7 @@ fn secrets(tasks: &[Task]) -> Vec<u64> {
 }
 
 #[test]
-fn a_secret_is_taken_up_once_in_its_window_and_never_before() {
+fn secret_rotates_once_within_its_window() {
     let mut planner = Planner::default();
     planner.set(1, Some(entry("rate(10 days)", 0)), at(0));
     let due = planner.next_due().unwrap();
@@ -62,7 +62,7 @@ fn a_secret_is_taken_up_once_in_its_window_and_never_before() {
 }
 
 #[test]
-fn what_was_missed_or_failed_is_taken_up_by_the_next_window() {
+fn missed_or_failed_rotation_runs_in_next_window() {
     // After two months without a leader, the secret is due immediately, in today's window.
     let mut planner = Planner::default();
     let now = at(70 * DAY_MS + 20 * HOUR_MS);
@@ -86,7 +86,7 @@ fn what_was_missed_or_failed_is_taken_up_by_the_next_window() {
 }
 
 #[test]
-fn what_was_interrupted_goes_on_before_all_others_and_does_not_wait_for_room() {
+fn interrupted_rotations_resume_first() {
     let mut planner = Planner::default();
     for secret in 0..100 {
         planner.set(secret, Some(under_way("one", Turn::AskedFor, 1_000 - secret)), at(0));
@@ -103,7 +103,7 @@ fn what_was_interrupted_goes_on_before_all_others_and_does_not_wait_for_room() {
 }
 
 #[test]
-fn no_kind_of_rotation_keeps_another_one_waiting() {
+fn no_queue_starves_another() {
     let mut planner = Planner::default();
     let now = at(70 * DAY_MS + 20 * HOUR_MS);
     for secret in 0..300 {
@@ -125,7 +125,7 @@ fn no_kind_of_rotation_keeps_another_one_waiting() {
 }
 
 #[test]
-fn nothing_more_runs_at_once_than_may() {
+fn concurrency_limits_are_enforced() {
     const TWENTY: Bounds = Bounds { at_once: 20, ..PLENTY };
     let mut planner = Planner::default();
     for secret in 0..100 {
@@ -144,7 +144,7 @@ fn nothing_more_runs_at_once_than_may() {
 }
 
 #[test]
-fn a_thousand_secrets_of_one_window_are_spread() {
+fn starts_are_spread_over_window() {
     let mut planner = Planner::default();
     for secret in 0..1_000 {
         planner.set(secret, Some(entry("cron(0 8 * * ? *)", 0)), at(0));
@@ -157,7 +157,7 @@ fn a_thousand_secrets_of_one_window_are_spread() {
 }
 
 #[test]
-fn tries_come_later_each_time_and_end_with_the_window() {
+fn retries_back_off_until_window_closes() {
     let retries = Retries::default();
     let minutes = |minutes: u64| at(minutes * 60_000);
     let tries = (0..5).map(|failures| retries.next_try(failures, minutes(10), None)).collect::<Vec<_>>();
@@ -196,7 +196,7 @@ proptest! {
     /// At any time, the open window belongs to the schedule, has not closed, and starts after both the failure and the
     /// last rotation.
     #[test]
-    fn an_open_window_is_open_or_to_come(
+    fn open_window_is_current_or_upcoming(
         schedule in schedule(), counted_from in moment(), later in moment(), failed in proptest::option::of(moment()),
     ) {
         let now = counted_from.saturating_add(later % (400 * DAY_MS));
@@ -217,7 +217,7 @@ proptest! {
     /// Over years of successes, failures and cluster outages, each window has at most one rotation, and no secret is
     /// skipped while the planner runs.
     #[test]
-    fn every_window_has_its_rotation(
+    fn each_window_rotates_at_most_once(
         schedule in schedule(), start in moment(), steps in proptest::collection::vec((any::<bool>(), 0..40_u64), 1..60),
     ) {
         let known = Entry {

@@ -32,7 +32,7 @@ fn windows(expression: &str, duration: Option<&str>, after: Timestamp, expected:
 }
 
 #[test]
-fn rates_in_days_start_at_midnight_and_last_the_day() {
+fn daily_rates_start_at_midnight() {
     let noon = at(date(2024, 2, 27), 12);
     windows("rate(1 day)", None, noon, &[("2024-02-28 00", 24), ("2024-02-29 00", 24), ("2024-03-01 00", 24)]);
     windows("rate(10 days)", Some("3h"), noon, &[("2024-03-08 00", 3), ("2024-03-18 00", 3)]);
@@ -40,7 +40,7 @@ fn rates_in_days_start_at_midnight_and_last_the_day() {
 }
 
 #[test]
-fn rates_in_hours_keep_their_distance_over_midnight() {
+fn hourly_rates_keep_interval_across_midnight() {
     let noon = at(date(2024, 12, 30), 12);
     windows("rate(4 hours)", None, noon, &[("2024-12-30 16", 1), ("2024-12-30 20", 1), ("2024-12-31 00", 1)]);
     windows(
@@ -55,7 +55,7 @@ fn rates_in_hours_keep_their_distance_over_midnight() {
 }
 
 #[test]
-fn cron_knows_ends_of_months_and_leap_days() {
+fn cron_handles_month_ends_and_leap_days() {
     let start = at(date(2023, 1, 31), 0);
     windows("cron(0 0 L * ? *)", None, start, &[("2023-02-28 00", 24), ("2023-03-31 00", 24), ("2023-04-30 00", 24)]);
     windows("cron(0 5 29 2 ? *)", None, start, &[("2024-02-29 05", 19), ("2028-02-29 05", 19)]);
@@ -67,7 +67,7 @@ fn cron_knows_ends_of_months_and_leap_days() {
 }
 
 #[test]
-fn cron_knows_days_of_the_week() {
+fn cron_handles_days_of_week() {
     // A Monday.
     let start = at(date(2024, 1, 1), 0);
     windows("cron(0 0 ? * SUN *)", None, start, &[("2024-01-07 00", 24), ("2024-01-14 00", 24)]);
@@ -83,7 +83,7 @@ fn cron_knows_days_of_the_week() {
 }
 
 #[test]
-fn increments_of_hours_begin_again_each_day() {
+fn hour_increments_restart_each_day() {
     let start = at(date(2024, 1, 1), 0);
     windows("cron(0 /8 * * ? *)", None, start, &[("2024-01-01 08", 1), ("2024-01-01 16", 1), ("2024-01-02 00", 1)]);
     windows(
@@ -96,7 +96,7 @@ fn increments_of_hours_begin_again_each_day() {
 }
 
 #[test]
-fn what_is_no_schedule_is_refused_for_what_it_is() {
+fn invalid_schedules_report_cause() {
     for (expression, duration, why) in [
         ("", None, Invalid::Expression),
         ("rate", None, Invalid::Expression),
@@ -157,7 +157,7 @@ fn what_is_no_schedule_is_refused_for_what_it_is() {
 }
 
 #[test]
-fn the_longest_window_that_fits_is_taken() {
+fn longest_fitting_duration_is_accepted() {
     for (expression, duration) in [
         ("rate(1 day)", "24h"),
         ("rate(4 hours)", "4h"),
@@ -174,7 +174,7 @@ fn the_longest_window_that_fits_is_taken() {
 }
 
 #[test]
-fn days_between_rotations_are_told_for_every_schedule() {
+fn every_schedule_reports_days_between_rotations() {
     let first = at(date(2024, 1, 1), 9);
     for (expression, days) in [
         ("rate(10 hours)", 1),
@@ -194,7 +194,7 @@ fn days_between_rotations_are_told_for_every_schedule() {
 }
 
 #[test]
-fn the_next_rotation_is_shown_as_the_last_second_of_its_window() {
+fn next_rotation_date_is_last_second_of_window() {
     let schedule = Schedule::parse("cron(0 16 1,15 * ? *)", Some("2h")).unwrap();
     let window = schedule.next_window(at(date(2022, 10, 1), 20)).unwrap();
     assert_eq!(shown(window.start), "2022-10-15 16");
@@ -202,7 +202,7 @@ fn the_next_rotation_is_shown_as_the_last_second_of_its_window() {
 }
 
 #[test]
-fn there_is_no_window_after_the_end_of_the_calendar() {
+fn no_window_beyond_calendar_range() {
     for expression in ["rate(1 day)", "rate(5 hours)", "cron(0 0 * * ? *)", "cron(0 /4 ? 2 SUNL *)"] {
         let schedule = Schedule::parse(expression, None).unwrap();
         assert_eq!(schedule.next_window(Timestamp::from_millis(u64::MAX)), None);
@@ -252,7 +252,7 @@ proptest! {
 
     /// Follows a schedule from window to window for up to a thousand years.
     #[test]
-    fn windows_come_one_after_the_other_each_inside_its_day(
+    fn windows_are_ordered_and_within_one_day(
         expression in expression(), hours in prop::option::of(1..=24_u64), start in 0..100_000_000_000_000_u64,
     ) {
         let duration = hours.map(|hours| format!("{hours}h"));
@@ -291,7 +291,7 @@ proptest! {
 
     /// Compares with a brute-force scan of every hour.
     #[test]
-    fn no_matching_hour_is_passed_over(
+    fn no_matching_hour_is_skipped(
         first in 0..24_u64, of_month in 1..=31_u64, months in prop::collection::btree_set(1..=12_i8, 1..4),
         start in 0..80_000_u64,
     ) {
@@ -314,7 +314,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_panics(expression in "(rate|cron)?\\(?[0-9A-Za-z()#?*/, -]{0,60}\\)?", duration in prop::option::of("[0-9]{0,4}h?"), after: u64) {
+    fn arbitrary_input_does_not_panic(expression in "(rate|cron)?\\(?[0-9A-Za-z()#?*/, -]{0,60}\\)?", duration in prop::option::of("[0-9]{0,4}h?"), after: u64) {
         if let Ok(schedule) = Schedule::parse(&expression, duration.as_deref()) {
             schedule.next_window(Timestamp::from_millis(after));
         }

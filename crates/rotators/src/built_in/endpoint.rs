@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_is_read_with_its_port_or_without() {
+    fn parses_host_with_optional_port() {
         for (text, host, port) in [
             ("db1.internal", "db1.internal", 27_017),
             ("DB1.internal:27018", "db1.internal", 27_018),

@@ -201,7 +201,7 @@ mod tests {
 
     /// Mirrors the table of `get_ssl_config` in AWS's functions.
     #[test]
-    fn ssl_is_read_as_awss_functions_read_it() {
+    fn ssl_field_matches_aws_functions() {
         for (ssl, mode) in [
             (json!(true), Some(TlsMode::VerifyFull)),
             (json!("True"), Some(TlsMode::VerifyFull)),
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_test_query_is_short_and_has_no_password_in_it() {
+    fn test_query_is_bounded_and_excludes_password() {
         let query = "SELECT 1 FROM shop.orders";
         assert_eq!(parsed(&json!({"testquery": query})).unwrap().test_query(), Some(query));
         for absent in [json!({}), json!({"testquery": null}), json!({"testquery": ""})] {

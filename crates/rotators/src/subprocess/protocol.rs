@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_comes_over_as_it_was_and_nothing_else_is_one() {
+    fn jobs_round_trip_and_reject_malformed_frames() {
         let frame = job().encode();
         assert_eq!(Job::decode(&frame), Some(job()));
         for length in 0..frame.len() {
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_comes_over_as_it_was_and_nothing_else_is_said() {
+    fn messages_round_trip_and_reject_malformed_frames() {
         let value = || Plaintext::copy_from(b"hunter2");
         for said in [
             Said::Ask(Ask::Value(Which::Previous)),
@@ -308,14 +308,14 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_short_and_can_be_printed() {
+    fn failure_message_is_truncated_and_sanitized() {
         let hostile = Said::Done(Err(Failure::new(format!("one\nline\u{1b}[2J{}", "é".repeat(100_000)))));
         let Some(Said::Done(Err(failure))) = Said::decode(&hostile.encode()) else { unreachable!("another one") };
         assert!(failure.message.starts_with("one line [2J") && failure.message.len() <= 4_096, "{failure}");
     }
 
     #[tokio::test]
-    async fn a_frame_over_the_bound_is_neither_written_nor_read() {
+    async fn oversized_frames_are_rejected() {
         let mut written = Vec::new();
         let refused = write_frame(&mut written, &[0; 5], 4).await.unwrap_err();
         assert_eq!((refused.kind(), written.len()), (io::ErrorKind::InvalidInput, 0));

@@ -34,32 +34,32 @@ async fn never_loses_access(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_application_with_a_role_never_loses_access_to_postgres() {
+async fn postgres_application_keeps_access() {
     never_loses_access(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_application_with_a_role_never_loses_access_to_mysql() {
+async fn mysql_application_keeps_access() {
     never_loses_access(Software::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_application_with_a_role_never_loses_access_to_mariadb() {
+async fn mariadb_application_keeps_access() {
     never_loses_access(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_application_with_a_role_never_loses_access_to_mongodb() {
+async fn mongodb_application_keeps_access() {
     never_loses_access(Software::MongoDb).await;
 }
 
 /// Covers alternates created by AWS's function or by earlier versions of this rotator.
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn tables_that_the_next_user_could_not_use_are_found_before_it_has_to() {
+async fn inaccessible_tables_are_detected_before_switching() {
     let served = Served::start(Software::Postgres).await;
     let rotator = served.rotator();
     let secret = served.user("app", true).await;

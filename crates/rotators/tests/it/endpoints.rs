@@ -93,7 +93,7 @@ async fn read_request(socket: &mut TcpStream) -> (String, Value) {
 }
 
 #[tokio::test]
-async fn a_function_is_called_as_lambda_calls_it() {
+async fn invocation_matches_lambda() {
     let (url, mut requests) = emulator(Version::New, |_| Some("null".to_owned())).await;
     let rotator = rotators::rotator(&config(Kind::Lambda { url: url.clone() }), None).unwrap();
     let mut rotation_tokens = Vec::new();
@@ -118,7 +118,7 @@ async fn a_function_is_called_as_lambda_calls_it() {
 }
 
 #[tokio::test]
-async fn a_failure_under_the_emulator_is_one_although_it_answers_200() {
+async fn emulator_failure_is_detected_despite_status_200() {
     let (url, _requests) = emulator(Version::Old, |event| match event["Step"].as_str().unwrap() {
         "createSecret" => {
             Some(json!({"errorMessage": "Secret version has no stage", "errorType": "ValueError"}).to_string())
@@ -150,7 +150,7 @@ async fn a_failure_under_the_emulator_is_one_although_it_answers_200() {
 
 /// .NET handlers without a return value behave like this.
 #[tokio::test]
-async fn a_function_that_returns_nothing_has_done_its_step_if_its_emulator_reports_dead_ones() {
+async fn empty_response_succeeds_only_on_new_emulator() {
     for version in [Version::New, Version::Old] {
         let (url, mut requests) = emulator(version, |_| Some(String::new())).await;
         let rotator = rotators::rotator(&config(Kind::Lambda { url: url.clone() }), None).unwrap();
@@ -198,7 +198,7 @@ impl Served for Shared {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_service_of_ones_own_hears_each_step_and_no_more_at_once_than_it_may() {
+async fn grpc_service_receives_steps_within_concurrency_limit() {
     let service = Arc::new(Counting::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -226,7 +226,7 @@ async fn a_service_of_ones_own_hears_each_step_and_no_more_at_once_than_it_may()
 }
 
 #[tokio::test]
-async fn a_wrong_configuration_is_refused_with_its_reason() {
+async fn invalid_config_reports_cause() {
     for url in ["", "example", "ftp://a", "http://", "http://a:0", "http://user@a", "http://a/?b=c", "http://a b"] {
         for kind in [Kind::Lambda { url: url.to_owned() }, Kind::Grpc { url: url.to_owned() }] {
             assert!(matches!(rotators::rotator(&config(kind), None), Err(Invalid::Url(_))), "{url:?}");

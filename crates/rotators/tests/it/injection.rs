@@ -37,19 +37,19 @@ async fn names_are_only_names(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn hostile_names_are_only_names_in_postgres() {
+async fn postgres_quotes_hostile_names() {
     names_are_only_names(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn hostile_names_are_only_names_in_mariadb() {
+async fn mariadb_quotes_hostile_names() {
     names_are_only_names(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn hostile_names_are_only_names_in_mongodb() {
+async fn mongodb_quotes_hostile_names() {
     names_are_only_names(Software::MongoDb).await;
 }
 
@@ -97,19 +97,19 @@ async fn nobody_else_is_changed(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_chosen_pending_value_changes_nobody_else_in_postgres() {
+async fn postgres_pending_value_cannot_change_other_users() {
     nobody_else_is_changed(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_chosen_pending_value_changes_nobody_else_in_mariadb() {
+async fn mariadb_pending_value_cannot_change_other_users() {
     nobody_else_is_changed(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_chosen_pending_value_changes_nobody_else_in_mongodb() {
+async fn mongodb_pending_value_cannot_change_other_users() {
     nobody_else_is_changed(Software::MongoDb).await;
 }
 
@@ -139,18 +139,18 @@ async fn certificates_are_checked(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn the_certificate_of_postgres_is_checked() {
+async fn postgres_certificate_is_verified() {
     certificates_are_checked(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn the_certificate_of_mariadb_is_checked() {
+async fn mariadb_certificate_is_verified() {
     certificates_are_checked(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn the_certificate_of_mongodb_is_checked() {
+async fn mongodb_certificate_is_verified() {
     certificates_are_checked(Software::MongoDb).await;
 }

@@ -19,7 +19,7 @@ use crate::rotations::rotations;
 /// Otherwise anyone who can write the pending value could make the master change a same-named user in another database.
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_user_of_another_database_is_another_user() {
+async fn users_are_scoped_to_their_database() {
     let served = Served::start(Software::MongoDb).await;
     let (secret, twin) = (served.user("app", true).await, served.user("app_clone", false).await);
     let mut value = secret.value(1);
@@ -34,7 +34,7 @@ async fn a_user_of_another_database_is_another_user() {
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_wrong_password_is_told_from_a_server_that_is_not_there() {
+async fn wrong_password_differs_from_unreachable_server() {
     let served = Served::start(Software::MongoDb).await;
     let rotator = served.rotator();
     let secret = served.user("app", false).await;
@@ -65,7 +65,7 @@ async fn rights(served: &Served, user: &str) -> (Bson, Bson) {
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn an_alternate_has_the_roles_and_restrictions_of_its_user_whenever_they_change() {
+async fn alternate_tracks_roles_and_restrictions() {
     let served = Served::start(Software::MongoDb).await;
     let (rotator, secret) = (served.rotator(), served.user("app", true).await);
     for restrictions in [vec![doc! {"clientSource": ["127.0.0.1", "10.0.0.0/8"]}], Vec::new()] {
@@ -113,7 +113,7 @@ async fn old_server() -> u16 {
 }
 
 #[tokio::test]
-async fn a_server_that_is_too_old_is_said_to_be() {
+async fn outdated_server_is_reported() {
     let value = json!({
         "engine": "mongo", "host": "127.0.0.1", "port": old_server().await, "username": "app", "password": "hunter2",
         "ssl": false,
@@ -146,7 +146,7 @@ fn secret_at(hosts: &str) -> Secret {
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_application_goes_on_when_the_primary_has_died_and_passwords_change_on_the_next() {
+async fn rotation_and_application_survive_failover() {
     let (mut members, authorities) = replica_set().await;
     members[0].employ("app").await;
     let hosts: Vec<_> = members.iter().map(|member| member.server.address()).collect();
@@ -169,7 +169,7 @@ async fn an_application_goes_on_when_the_primary_has_died_and_passwords_change_o
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_member_names_the_primary_and_the_rotator_goes_there_if_it_may() {
+async fn referral_to_primary_is_followed_if_allowed() {
     let (members, authorities) = replica_set().await;
     let address = members[1].server.address();
     let secret = secret_at(&address);

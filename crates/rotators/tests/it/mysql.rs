@@ -61,13 +61,13 @@ async fn an_alternate_has_the_settings_of_its_user(software: Software) {
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn an_alternate_has_the_settings_of_its_user_in_mysql() {
+async fn mysql_alternate_copies_settings() {
     an_alternate_has_the_settings_of_its_user(Software::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn an_alternate_has_the_settings_of_its_user_in_mariadb() {
+async fn mariadb_alternate_copies_settings() {
     an_alternate_has_the_settings_of_its_user(Software::MariaDb).await;
 }
 
@@ -111,20 +111,20 @@ async fn a_refusal_says_why_and_leaves_nothing(software: Software) {
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_refusal_says_why_and_leaves_nothing_in_mysql() {
+async fn mysql_failure_explains_and_cleans_up() {
     a_refusal_says_why_and_leaves_nothing(Software::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_refusal_says_why_and_leaves_nothing_in_mariadb() {
+async fn mariadb_failure_explains_and_cleans_up() {
     a_refusal_says_why_and_leaves_nothing(Software::MariaDb).await;
 }
 
 /// MariaDB lets such a user log in to change the password. MySQL does not.
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn an_expired_password_is_changed_in_mariadb() {
+async fn mariadb_rotates_expired_password() {
     let served = Served::start(Software::MariaDb).await;
     let secret = served.user("app", false).await;
     served.all(&["ALTER USER app@'%' PASSWORD EXPIRE"]).await;
@@ -156,20 +156,20 @@ async fn a_blocked_alternate_is_opened(software: Software) {
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_blocked_alternate_is_opened_in_mysql() {
+async fn mysql_unlocks_blocked_alternate() {
     a_blocked_alternate_is_opened(Software::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_blocked_alternate_is_opened_in_mariadb() {
+async fn mariadb_unlocks_blocked_alternate() {
     a_blocked_alternate_is_opened(Software::MariaDb).await;
 }
 
 /// For about half of all unknown user names, MySQL 8.4 responds as if it lacked their authentication plugin.
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn an_alternate_that_mysql_does_not_know_yet_is_made() {
+async fn mysql_creates_missing_alternate() {
     let served = Served::start(Software::MySql).await;
     let rotator = served.rotator();
     for name in ["app", "shop", "billing", "orders", "users", "mail", "search", "stock"] {
@@ -181,7 +181,7 @@ async fn an_alternate_that_mysql_does_not_know_yet_is_made() {
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_user_of_mysql_who_must_give_the_current_password_changes_it() {
+async fn mysql_supports_require_current_password() {
     let served = Served::start(Software::MySql).await;
     let rotator = served.rotator();
     let secret = served.user("app", false).await;
@@ -194,7 +194,7 @@ async fn a_user_of_mysql_who_must_give_the_current_password_changes_it() {
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn the_certificate_that_mysql_has_made_for_itself_names_no_host() {
+async fn mysql_generated_certificate_matches_no_host() {
     let served = Served::start(Software::MySql).await;
     let secret = served.user("app", false).await;
     served

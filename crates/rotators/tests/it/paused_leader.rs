@@ -38,24 +38,24 @@ async fn a_late_statement_changes_nothing(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_leader_that_wakes_late_locks_nobody_out_of_postgres() {
+async fn postgres_fences_paused_leader() {
     a_late_statement_changes_nothing(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_leader_that_wakes_late_locks_nobody_out_of_mariadb() {
+async fn mariadb_fences_paused_leader() {
     a_late_statement_changes_nothing(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_wakes_late_locks_nobody_out_of_mysql() {
+async fn mysql_fences_paused_leader() {
     a_late_statement_changes_nothing(Software::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_leader_that_wakes_late_locks_nobody_out_of_mongodb() {
+async fn mongodb_fences_paused_leader() {
     a_late_statement_changes_nothing(Software::MongoDb).await;
 }

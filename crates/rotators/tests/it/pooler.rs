@@ -10,7 +10,7 @@ use crate::rotations::rotations;
 
 #[cfg_attr(not(feature = "real-pgbouncer"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn passwords_change_behind_a_pooler_under_an_application() {
+async fn rotates_behind_pooler_under_load() {
     let served = Served::start(Software::Postgres).await;
     let rotator = served.rotator();
     let mut turns = served.user("turns", true).await;

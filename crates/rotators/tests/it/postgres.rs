@@ -39,7 +39,7 @@ async fn managed(served: &Served) -> Secret {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn settings_and_attributes_of_a_user_hold_for_its_alternate_too() {
+async fn alternate_copies_settings_and_attributes() {
     let served = Served::start(Software::Postgres).await;
     let (rotator, secret) = (served.rotator(), managed(&served).await);
     let version = ask(
@@ -72,7 +72,7 @@ async fn settings_and_attributes_of_a_user_hold_for_its_alternate_too() {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_setting_that_only_a_superuser_may_give_is_named() {
+async fn superuser_only_setting_is_reported() {
     let served = Served::start(Software::Postgres).await;
     let (rotator, secret) = (served.rotator(), managed(&served).await);
     let own = ask(&served, &["ALTER ROLE app SET log_statement = 'none'", "SHOW server_version_num"]).await;
@@ -92,7 +92,7 @@ async fn a_setting_that_only_a_superuser_may_give_is_named() {
 /// Otherwise a user who can create functions in a schema on the search path could act as the master.
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_function_that_a_user_has_made_is_not_called_by_the_master() {
+async fn master_never_calls_user_defined_functions() {
     let served = Served::start(Software::Postgres).await;
     let secret = served.user("app", true).await;
     let body = "BEGIN RAISE 'called'; END";
@@ -110,7 +110,7 @@ async fn a_function_that_a_user_has_made_is_not_called_by_the_master() {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_login_that_the_servers_rules_refuse_is_not_blamed_on_the_password() {
+async fn hba_rejection_is_not_blamed_on_password() {
     let served = Served::start(Software::Postgres).await;
     let (rotator, secret) = (served.rotator(), served.user("app", false).await);
     ask(&served, &["ALTER ROLE app NOLOGIN"]).await;
@@ -131,7 +131,7 @@ async fn a_login_that_the_servers_rules_refuse_is_not_blamed_on_the_password() {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_password_is_kept_with_as_many_iterations_as_the_server_wants() {
+async fn verifier_uses_server_scram_iterations() {
     let served = Served::start(Software::Postgres).await;
     let rotator = served.rotator();
     let setting = "SELECT name FROM pg_settings WHERE name = 'scram_iterations'";

@@ -52,32 +52,32 @@ async fn rotates_under_an_application(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_user_of_postgres_changes_its_password_under_an_application() {
+async fn postgres_single_user_rotates_under_load() {
     rotates_under_an_application(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_user_of_mariadb_changes_its_password_under_an_application() {
+async fn mariadb_single_user_rotates_under_load() {
     rotates_under_an_application(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_user_of_mysql_changes_its_password_under_an_application() {
+async fn mysql_single_user_rotates_under_load() {
     rotates_under_an_application(Software::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_user_of_mongodb_changes_its_password_under_an_application() {
+async fn mongodb_single_user_rotates_under_load() {
     rotates_under_an_application(Software::MongoDb).await;
 }
 
 /// A secret's earlier value need not be a login.
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_former_value_that_nobody_needs_may_be_anything() {
+async fn unused_previous_value_is_ignored() {
     let served = Served::start(Software::Postgres).await;
     let rotator = served.rotator();
     let secret = served.user("app", false).await;
@@ -125,25 +125,25 @@ async fn heals_after_every_statement(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_step_that_was_cut_off_anywhere_is_finished_by_the_next_leader_in_postgres() {
+async fn postgres_resumes_interrupted_step() {
     heals_after_every_statement(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_step_that_was_cut_off_anywhere_is_finished_by_the_next_leader_in_mariadb() {
+async fn mariadb_resumes_interrupted_step() {
     heals_after_every_statement(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mysql"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_step_that_was_cut_off_anywhere_is_finished_by_the_next_leader_in_mysql() {
+async fn mysql_resumes_interrupted_step() {
     heals_after_every_statement(Software::MySql).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_step_that_was_cut_off_anywhere_is_finished_by_the_next_leader_in_mongodb() {
+async fn mongodb_resumes_interrupted_step() {
     heals_after_every_statement(Software::MongoDb).await;
 }
 
@@ -170,18 +170,18 @@ async fn repairs_what_is_in_force(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_current_login_that_was_broken_is_repaired_in_postgres() {
+async fn postgres_repairs_broken_current_login() {
     repairs_what_is_in_force(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_current_login_that_was_broken_is_repaired_in_mariadb() {
+async fn mariadb_repairs_broken_current_login() {
     repairs_what_is_in_force(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_current_login_that_was_broken_is_repaired_in_mongodb() {
+async fn mongodb_repairs_broken_current_login() {
     repairs_what_is_in_force(Software::MongoDb).await;
 }

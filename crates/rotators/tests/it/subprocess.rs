@@ -23,7 +23,7 @@ async fn said_by(script: &str, timeout: Duration) -> String {
 }
 
 #[tokio::test]
-async fn a_process_that_ends_hangs_or_talks_nonsense_fails_its_step() {
+async fn crashed_hung_or_garbled_child_fails_step() {
     let long = Duration::from_secs(60);
     let mut trials = JoinSet::new();
     for (script, timeout, said) in [
@@ -42,7 +42,7 @@ async fn a_process_that_ends_hangs_or_talks_nonsense_fails_its_step() {
 }
 
 #[tokio::test]
-async fn a_program_that_is_not_there_fails_the_step() {
+async fn missing_binary_fails_step() {
     let reach = Reach { hosts: vec!["db".to_owned()], users: vec!["*".to_owned()], ..Reach::default() };
     let kind = Kind::BuiltIn { database: Database::Postgres, reach, tls_mode: None };
     let config = Config { kind, ca: None, timeout: Duration::from_secs(60), at_once: 1 };

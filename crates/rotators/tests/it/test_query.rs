@@ -36,18 +36,18 @@ async fn a_missing_right_is_found(software: Software, query: &str) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_missing_right_is_found_in_postgres() {
+async fn postgres_detects_missing_privilege() {
     a_missing_right_is_found(Software::Postgres, "SELECT name FROM pg_ls_waldir(), generate_series(1, 9999999);").await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_missing_right_is_found_in_mariadb() {
+async fn mariadb_detects_missing_privilege() {
     a_missing_right_is_found(Software::MariaDb, "SELECT User FROM mysql.global_priv").await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test]
-async fn a_missing_right_is_found_in_mongodb() {
+async fn mongodb_detects_missing_privilege() {
     a_missing_right_is_found(Software::MongoDb, "app.orders").await;
 }

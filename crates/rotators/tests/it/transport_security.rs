@@ -170,7 +170,7 @@ async fn try_out(mock: Mock, mode: Option<TlsMode>, members: &Value) -> (Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_without_tls_is_told_no_password() {
+async fn no_cleartext_password_without_tls() {
     for mock in [Mock::Postgres, Mock::MySqlSha2, Mock::MySqlClear] {
         for (mode, members) in [
             (None, json!({})),
@@ -187,7 +187,7 @@ async fn a_server_without_tls_is_told_no_password() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_without_tls_is_not_logged_in_to_where_that_is_demanded() {
+async fn required_tls_prevents_plaintext_login() {
     for mock in [Mock::Postgres, Mock::MySqlSha2] {
         for (mode, members) in [
             (Some(TlsMode::Require), json!({"ssl": false})),
@@ -202,7 +202,7 @@ async fn a_server_without_tls_is_not_logged_in_to_where_that_is_demanded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_goes_on_without_tls_after_tls_has_failed() {
+async fn no_plaintext_fallback_after_tls_failure() {
     for mock in [Mock::PostgresBrokenTls, Mock::MongoDbBrokenTls] {
         let (tried, wire) = try_out(mock, None, &json!({})).await;
         tried.unwrap_err();
@@ -212,7 +212,7 @@ async fn nothing_goes_on_without_tls_after_tls_has_failed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_nobody_vouches_for_is_told_no_password_unless_somebody_has_chosen_so() {
+async fn unverified_server_gets_password_only_by_opt_in() {
     let (tried, wire) = try_out(Mock::PostgresWithTls, None, &json!({})).await;
     let failure = tried.unwrap_err().message;
     assert!(failure.contains(SHOWN), "{failure}");
@@ -230,7 +230,7 @@ async fn a_server_that_nobody_vouches_for_is_told_no_password_unless_somebody_ha
 }
 
 #[tokio::test]
-async fn a_mode_that_is_none_is_refused_by_its_name() {
+async fn invalid_sslmode_is_reported() {
     let (tried, _) = try_out(Mock::Postgres, None, &json!({"sslmode": "verify_full"})).await;
     let failure = tried.unwrap_err().message;
     assert!(failure.contains("\"sslmode\"") && failure.contains("verify-full"), "{failure}");
@@ -310,19 +310,19 @@ async fn rotates_without_showing(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn postgres_without_tls_is_rotated_and_shows_no_password() {
+async fn postgres_rotates_without_tls_or_leaks() {
     rotates_without_showing(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mariadb_without_tls_is_rotated_and_shows_no_password() {
+async fn mariadb_rotates_without_tls_or_leaks() {
     rotates_without_showing(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mongodb_without_tls_is_rotated_and_shows_no_password() {
+async fn mongodb_rotates_without_tls_or_leaks() {
     rotates_without_showing(Software::MongoDb).await;
 }
 
@@ -357,18 +357,18 @@ async fn modes_hold(software: Software) {
 
 #[cfg_attr(not(feature = "real-postgres"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_mode_of_tls_holds_in_postgres() {
+async fn postgres_enforces_tls_modes() {
     modes_hold(Software::Postgres).await;
 }
 
 #[cfg_attr(not(feature = "real-mariadb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_mode_of_tls_holds_in_mariadb() {
+async fn mariadb_enforces_tls_modes() {
     modes_hold(Software::MariaDb).await;
 }
 
 #[cfg_attr(not(feature = "real-mongodb"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_mode_of_tls_holds_in_mongodb() {
+async fn mongodb_enforces_tls_modes() {
     modes_hold(Software::MongoDb).await;
 }

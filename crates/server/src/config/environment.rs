@@ -69,7 +69,7 @@ mod tests {
     use crate::config::Config;
 
     #[test]
-    fn variables_reach_every_section_of_the_configuration() {
+    fn overrides_cover_every_section() {
         // The error for an unknown section lists all valid ones.
         let refused = toml::from_str::<Config>("unknown = 1").unwrap_err();
         let named: Vec<&str> = refused.message().split('`').skip(3).step_by(2).collect();

@@ -9,7 +9,7 @@ fn parse(text: &str, environment: &[(&str, &str)]) -> anyhow::Result<Config> {
 }
 
 #[test]
-fn the_example_parses() {
+fn example_parses() {
     let config = parse(EXAMPLE, &[]).unwrap();
     assert_eq!(config.node.id, NodeId(1));
     assert_eq!(config.raft.timing(), consensus::Timing::default());
@@ -18,7 +18,7 @@ fn the_example_parses() {
 }
 
 #[test]
-fn elections_follow_the_heartbeat_unless_they_are_configured() {
+fn election_timeouts_scale_with_heartbeat() {
     let timing = |environment: &[(&str, &str)]| {
         let timing = parse(EXAMPLE, environment).unwrap().raft.timing();
         [timing.heartbeat, timing.election_min, timing.election_max].map(|interval| interval.as_millis())
@@ -35,7 +35,7 @@ fn elections_follow_the_heartbeat_unless_they_are_configured() {
 }
 
 #[test]
-fn log_and_checkpoints_are_bounded_by_what_is_configured() {
+fn storage_settings_are_applied() {
     let text = format!(
         "{EXAMPLE}\n[storage]\nlog_segment_bytes = 1048576\ncheckpoint_log_bytes = 2000\n\
          checkpoint_age_s = 30\nkept_log_entries = 40\nkept_log_bytes = 5000\n"
@@ -57,7 +57,7 @@ fn log_and_checkpoints_are_bounded_by_what_is_configured() {
 }
 
 #[test]
-fn certificates_last_ninety_days_and_a_lifetime_for_tests_is_doubted() {
+fn short_certificate_lifetime_warns() {
     let lasting = |seconds| parse(EXAMPLE, &[("CONCLAVE_TLS_CERTIFICATE_LIFETIME_S", seconds)]).map(|it| it.tls);
     let usual = parse(EXAMPLE, &[]).unwrap().tls;
     assert_eq!((usual.certificate_lifetime(), usual.doubt()), (Duration::from_hours(90 * 24), None));
@@ -68,7 +68,7 @@ fn certificates_last_ninety_days_and_a_lifetime_for_tests_is_doubted() {
 }
 
 #[test]
-fn a_rate_of_zero_is_no_ceiling() {
+fn zero_rate_means_unlimited() {
     let none = parse(EXAMPLE, &[("CONCLAVE_LIMITS_FAILURES_PER_SECOND", "0")]).unwrap();
     assert_eq!(none.limits.service(), ServiceLimits::default());
     let text = format!("{EXAMPLE}\n[limits]\nrequests_per_second = 50\nrequest_burst = 7\n");
@@ -78,7 +78,7 @@ fn a_rate_of_zero_is_no_ceiling() {
 }
 
 #[test]
-fn relaxed_reads_are_off_until_they_are_switched_on() {
+fn relaxed_reads_are_off_by_default() {
     assert_eq!(parse(EXAMPLE, &[]).unwrap().reads.relaxed(), RelaxedReads::default());
     let text = format!("{EXAMPLE}\n[reads]\nlease = true\n");
     assert_eq!(parse(&text, &[]).unwrap().reads.relaxed(), RelaxedReads { lease: true, stale_max_age: None });
@@ -89,7 +89,7 @@ fn relaxed_reads_are_off_until_they_are_switched_on() {
 }
 
 #[test]
-fn keys_of_identity_providers_come_from_where_the_lists_say() {
+fn oidc_allowlists_are_parsed() {
     assert_eq!(parse(EXAMPLE, &[]).unwrap().oidc.key_sources().unwrap(), Destinations::default());
     let text = format!("{EXAMPLE}\n[oidc]\nallow_networks = [\"10.1.0.0/16\"]\n");
     let listed = parse(&text, &[("CONCLAVE_OIDC_ALLOW_HOSTS", "[\"*.example.com\"]")]).unwrap();
@@ -100,7 +100,7 @@ fn keys_of_identity_providers_come_from_where_the_lists_say() {
 }
 
 #[test]
-fn functions_are_called_where_the_lists_say() {
+fn rotation_allowlists_are_parsed() {
     let destinations = |environment: &[(&str, &str)]| {
         parse(EXAMPLE, environment).and_then(|config| Ok(config.rotation.settings(vec![9])?.destinations))
     };
@@ -112,14 +112,14 @@ fn functions_are_called_where_the_lists_say() {
 }
 
 #[test]
-fn metrics_are_on_the_client_port_unless_they_have_one() {
+fn metrics_default_to_client_port() {
     assert_eq!(parse(EXAMPLE, &[]).unwrap().metrics.listen, None);
     let own = parse(EXAMPLE, &[("CONCLAVE_METRICS_LISTEN", "127.0.0.1:7402")]).unwrap();
     assert_eq!(own.metrics.listen, Some(SocketAddr::from(([127, 0, 0, 1], 7402))));
 }
 
 #[test]
-fn a_token_is_a_table_of_its_own() {
+fn pkcs11_table_is_parsed() {
     let text = EXAMPLE.replace("# [keys.pkcs11]", "[keys.pkcs11]");
     let uncommented: Vec<&str> = text
         .split_inclusive('\n')
@@ -150,7 +150,7 @@ fn a_token_is_a_table_of_its_own() {
 }
 
 #[test]
-fn a_keyfile_is_a_path_or_a_credential() {
+fn keyfile_and_credential_are_exclusive() {
     let directory = ("CREDENTIALS_DIRECTORY", "/run/credentials/conclave.service");
     assert!(parse(EXAMPLE, &[("CONCLAVE_KEYS_KEYFILE_CREDENTIAL", "root"), directory]).is_err(), "both");
     let without = EXAMPLE.replace("keyfile = ", "keyfile_credential = ");
@@ -160,7 +160,7 @@ fn a_keyfile_is_a_path_or_a_credential() {
 }
 
 #[test]
-fn an_unknown_key_is_an_error() {
+fn unknown_key_is_rejected() {
     let text = EXAMPLE.replace("[node]", "[node]\ncolour = \"red\"");
     assert!(format!("{:#}", parse(&text, &[]).unwrap_err()).contains("colour"));
     assert!(parse(EXAMPLE, &[("CONCLAVE_NODE_COLOUR", "red")]).is_err());
@@ -168,7 +168,7 @@ fn an_unknown_key_is_an_error() {
 }
 
 #[test]
-fn the_environment_overrides_the_file() {
+fn environment_overrides_file() {
     let config = parse(
         EXAMPLE,
         &[
@@ -188,7 +188,7 @@ fn the_environment_overrides_the_file() {
 }
 
 #[test]
-fn what_kubernetes_says_of_its_services_replaces_nothing() {
+fn kubernetes_service_links_are_ignored() {
     for (name, value) in [
         ("METRICS_SERVICE_HOST", "10.96.0.7"),
         ("METRICS_SERVICE_PORT", "7402"),
@@ -204,7 +204,7 @@ fn what_kubernetes_says_of_its_services_replaces_nothing() {
 }
 
 #[test]
-fn no_part_of_an_override_is_left_out() {
+fn malformed_override_is_rejected() {
     assert!(parse(EXAMPLE, &[("CONCLAVE_NODE_WORKER_THREADS", "2\nid = 3")]).is_err());
     let odd = |name: &str| [(name.into(), std::os::unix::ffi::OsStringExt::from_vec(vec![0xff]))].into_iter();
     assert!(texts(odd("CONCLAVE_NODE_DATA_DIR")).unwrap_err().to_string().contains("UTF-8"));
@@ -212,7 +212,7 @@ fn no_part_of_an_override_is_left_out() {
 }
 
 #[test]
-fn dial_overrides_name_nodes() {
+fn dial_overrides_require_unique_node_ids() {
     let text = format!("{EXAMPLE}\n[peer.dial]\n2 = \"127.0.0.1:1234\"\n");
     assert_eq!(parse(&text, &[]).unwrap().peer.dial[&NodeId(2)], "127.0.0.1:1234");
     assert!(parse(&format!("{EXAMPLE}\n[peer.dial]\ntwo = \"x\"\n"), &[]).is_err());
@@ -220,7 +220,7 @@ fn dial_overrides_name_nodes() {
 }
 
 #[test]
-fn characters_that_only_look_right_are_named_with_their_line() {
+fn lookalike_characters_are_reported_with_line() {
     let line = 1 + EXAMPLE.lines().position(|line| line.starts_with("worker_threads")).unwrap();
     for (changed, what) in [
         ("worker_threads\u{a0}= ", "no-break space"),
@@ -235,7 +235,7 @@ fn characters_that_only_look_right_are_named_with_their_line() {
 }
 
 #[test]
-fn line_endings_do_not_matter_and_rejections_name_the_cause() {
+fn any_line_ending_parses_and_errors_name_cause() {
     for ending in ["\r\n", "\r"] {
         assert_eq!(parse(&EXAMPLE.replace('\n', ending), &[]).unwrap().node.worker_threads, 4);
     }
@@ -246,7 +246,7 @@ fn line_endings_do_not_matter_and_rejections_name_the_cause() {
 }
 
 #[test]
-fn impossible_values_are_refused() {
+fn invalid_values_are_rejected() {
     for (from, to) in
         [("id = 1", "id = 0"), ("regions = [", "regions = [] #"), ("worker_threads = ", "worker_threads = 0 #")]
     {

@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn every_service_is_as_healthy_as_the_node_is_ready() {
+    async fn service_health_follows_node_readiness() {
         let ready = Arc::new(AtomicBool::new(false));
         let is_ready = ready.clone();
         let mut client = HealthClient::new(routes(move || is_ready.load(Ordering::Relaxed), &CancellationToken::new()));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn clients_are_told_of_each_change_until_the_node_stops() {
+    async fn watchers_see_changes_until_shutdown() {
         let (ready, stopping) = (Arc::new(AtomicBool::new(true)), CancellationToken::new());
         let is_ready = ready.clone();
         let mut client = HealthClient::new(routes(move || is_ready.load(Ordering::Relaxed), &stopping));

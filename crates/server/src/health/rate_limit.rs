@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_asks_too_often_waits_and_no_other_one_does() {
+    fn only_the_flooding_address_is_delayed() {
         let (pace, now) = (Pace::default(), Instant::now());
         for _ in 0..AT_ONCE {
             assert_eq!(pace.wait(v4(1), now), Duration::ZERO);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn one_machine_has_one_pace_and_there_are_only_so_many() {
+    fn buckets_are_per_prefix_and_bounded() {
         let (pace, now) = (Pace::default(), Instant::now());
         for number in 0..u128::from(AT_ONCE) {
             pace.wait(Ipv6Addr::from_bits((0x2001_0db8 << 96) | number).into(), now);

@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn each_front_is_told_that_nothing_was_done() {
+    fn both_apis_report_service_unavailable() {
         let grpc = refuse(Expelled::Removed, true);
         let status = tonic::Status::from_header_map(grpc.headers()).unwrap();
         assert_eq!(proto::from_wire_error(&status).unwrap().code, Some(ErrorCode::ServiceUnavailable));

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_level_trace_is_the_same_as_debug() {
+    fn trace_is_lowered_to_debug() {
         for text in ["trace", "TRACE", "5", "info,h2=trace", "h2=", "info,consensus", "[span{id=1}]", "[span]=trace"] {
             let filter = parse(text).unwrap().to_string();
             assert!(filter.contains("debug") && !filter.contains("trace"), "{text}: {filter}");
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_no_level_is_refused_with_the_right_one() {
+    fn unknown_level_is_rejected_with_suggestion() {
         for text in [
             "info",
             "WARN",

@@ -206,20 +206,20 @@ mod tests {
     }
 
     #[test]
-    fn a_sealed_node_says_so() {
+    fn sealed_state_is_exported() {
         assert!(basics(true).text().contains("\nconclave_sealed 1\n"));
         assert!(basics(false).text().contains("\nconclave_sealed 0\n"));
     }
 
     #[test]
-    fn rotations_are_counted_by_how_they_ended() {
+    fn rotations_are_counted_by_result() {
         let counts = RotationCounts { succeeded: 5, failed: 1, abandoned: 2, under_way: 3 };
         let lines = ["s_under_way 3", "_total{result=\"succeeded\"} 5", "_total{result=\"abandoned\"} 2"];
         shown(|sheet| rotations(sheet, counts), "rotation", &lines);
     }
 
     #[test]
-    fn the_audit_trail_shows_what_waits() {
+    fn audit_backlog_is_exported() {
         let figures = TrailFigures { written: 9, waiting: 2, disk_bytes: 512, evicted: 3 };
         let lines = [
             "ready 0",
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn backups_that_are_missing_show() {
+    fn missing_backups_are_exported() {
         let missing = BackupStatus { last: None, failure: Some("no".into()), overdue: true, kept: 3 };
         let show = |sheet: &Sheet| backups(sheet, &missing, Timestamp::from_millis(9));
         let text = shown(show, "backup_", &["kept 3", "failed 1", "overdue 1"]);
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_term_and_a_rotation_that_failed_show() {
+    fn overdue_barrier_key_rotation_is_exported() {
         let barrier = Barrier::ephemeral(ClusterId([7; 16]));
         barrier.count_from(1, 9);
         let at = Timestamp::from_millis;

@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_client_port_tells_nothing_once_there_is_another_port() {
+    fn dedicated_port_disables_client_port_metrics() {
         let answer = |moved| on_client_port(&AtomicBool::new(moved), || "metrics".to_owned()).status();
         assert_eq!((answer(false), answer(true)), (StatusCode::OK, StatusCode::NOT_FOUND));
     }

@@ -521,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn a_keyring_that_comes_by_again_does_not_replace_a_newer_one() {
+    fn replayed_keyring_does_not_replace_newer() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keyring");
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
@@ -550,7 +550,7 @@ mod tests {
 
     /// Simulates a crash between writing the revision file and the keyring, which is the only intermediate state.
     #[test]
-    fn a_crash_before_the_file_is_replaced_lets_no_older_one_take_its_place() {
+    fn crash_during_replace_prevents_rollback() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keyring");
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
@@ -580,7 +580,7 @@ mod tests {
     }
 
     #[test]
-    fn a_keyring_without_its_older_terms_is_not_replaced_by_one_that_has_them() {
+    fn retired_terms_are_not_reinstated() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keyring");
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
@@ -597,7 +597,7 @@ mod tests {
     }
 
     #[test]
-    fn a_term_that_the_keyring_lacks_is_not_used() {
+    fn term_missing_from_keyring_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keyring");
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
@@ -612,7 +612,7 @@ mod tests {
     }
 
     #[test]
-    fn a_keyring_that_is_nearly_full_takes_no_more_terms_and_says_why() {
+    fn nearly_full_keyring_rejects_new_terms() {
         let dir = tempfile::tempdir().unwrap();
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
         let (mut keyring, unsealed) = Keyring::create(CLUSTER, &[&keyfile], now()).unwrap();

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_formats_are_read_and_a_damaged_file_knows_nobody() {
+    fn old_formats_parse_and_corrupt_file_is_empty() {
         let dir = tempfile::tempdir().unwrap();
         let read = |text: &str| {
             std::fs::write(path(dir.path()), text).unwrap();

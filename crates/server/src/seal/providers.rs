@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_keyfile_that_the_keyring_does_not_know_is_named_beside_what_the_node_waits_for() {
+    fn unknown_keyfile_is_reported_with_unseal_advice() {
         let dir = tempfile::tempdir().unwrap();
         let (shamir, _) = Shamir::deal(2, 3).unwrap();
         let keyring = Keyring::create(ClusterId([1; 16]), &[&shamir], types::Timestamp::default()).unwrap().0;

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_decides_who_is_root_and_without_it_the_first_certificate_is() {
+    fn file_overrides_initial_root_certificate() {
         let dir = tempfile::tempdir().unwrap();
         let keyring = dir.path().join("keyring");
         let (first, second) = (ClientIdentity::root(CLUSTER, "123456789012".parse().unwrap()), client("spiffe://a/b"));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn two_notes_of_one_certificate_have_nothing_in_common() {
+    fn digests_are_salted_per_write() {
         let [one, other] = [(); 2].map(|()| Noted::new(CLUSTER, 1, 1, &["spiffe://a/b", "spiffe://a/c"]));
         assert!(one.names_exactly(&["spiffe://a/c", "spiffe://a/b"]) && !one.names_exactly(&["spiffe://a/c"]));
         assert!(one.certificates.iter().all(|digest| !other.certificates.contains(digest)));

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_never_goes_back_over_restarts() {
+    fn count_never_decreases_across_restarts() {
         let dir = tempfile::tempdir().unwrap();
         let (mut highest, mut sealed) = (0, 0);
         for _ in 0..4 {
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn the_count_of_a_term_that_the_keyring_lacks_yet_is_kept() {
+    fn count_of_pending_term_is_preserved() {
         let dir = tempfile::tempdir().unwrap();
         let newer = "{\"term\":2,\"records\":5}";
         std::fs::write(path(dir.path()), newer).unwrap();
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_term_of_which_nothing_is_known_counts_as_used() {
+    fn unknown_term_is_assumed_partly_used() {
         let dir = tempfile::tempdir().unwrap();
         for text in ["", "{}", "{\"term\":0,\"records\":5}"] {
             std::fs::write(dir.path().join("term-count.json"), text).unwrap();
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn more_is_reserved_before_it_is_used_up() {
+    fn reservation_is_extended_before_exhaustion() {
         let dir = tempfile::tempdir().unwrap();
         let barrier = barrier();
         let count = TermCount::resume(dir.path(), barrier.clone()).unwrap();
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_keyring_without_the_terms_of_the_data_is_refused_and_one_that_leads_to_them_is_not() {
+    fn keyring_without_required_term_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let look = |newest_term| must_have_terms(dir.path(), Path::new("/d/keyring"), newest_term);
         look(1).unwrap();
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_is_not_sealed_under_a_term_before_the_start_knows_that_it_needs_it() {
+    fn required_term_is_persisted_before_checkpoint() {
         let dir = tempfile::tempdir().unwrap();
         let keyfile = Keyfile::create(dir.path().join("keyfile")).unwrap();
         let now = Timestamp::from_millis(1);
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_over_a_longer_text_is_read() {
+    fn shorter_overwrite_remains_readable() {
         let dir = tempfile::tempdir().unwrap();
         let path = path(dir.path());
         std::fs::write(&path, "{\"term\":3,\"records\":500000,\"needed\":2}").unwrap();

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_given_the_terms_a_few_times_an_hour_over_restarts() {
+    fn transfer_rate_limit_survives_restarts() {
         let dir = tempfile::tempdir().unwrap();
         let address = "127.0.0.1:1".parse().unwrap();
         let start: Timestamp = "2026-01-01T00:00:00Z".parse().unwrap();
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_was_cut_off_hides_no_other() {
+    fn truncated_line_hides_no_transfers() {
         let dir = tempfile::tempdir().unwrap();
         let address = "127.0.0.1:1".parse().unwrap();
         let now = Timestamp::now();

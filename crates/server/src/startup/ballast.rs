@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_room_is_taken_and_given_up() {
+    fn ballast_is_reserved_and_released() {
         let dir = tempfile::tempdir().unwrap();
         keep(dir.path());
         assert_eq!(fs::metadata(path(dir.path())).unwrap().len(), BYTES as u64);

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_store_is_named_with_the_way_out() {
+    fn corrupt_store_is_named_with_recovery_advice() {
         let corrupt = LogError::Corrupt { segment: 3, offset: 4096, sequence: 17, what: "a bad header" };
         let panicked = StateStoreError::EnginePanicked { action: "open", message: "x".to_owned() };
         for (error, store, found) in [
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_whole_is_not_called_damaged() {
+    fn intact_data_is_not_reported_corrupt() {
         let unknown = OpenError::UnknownTerm(7);
         let panicked = |message: &str| {
             let message = message.to_owned();

@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn one_port_for_both_and_a_missing_directory_are_named() {
+    fn port_conflict_and_missing_directory_are_reported() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = example_in(dir.path());
         assert_eq!(look(&config, &args()).unwrap(), Vec::<String>::new());
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_another_user_is_refused_with_the_command_that_helps() {
+    fn foreign_directory_is_rejected_with_fix() {
         let dir = tempfile::tempdir().unwrap();
         let config = example_in(dir.path());
         fs::create_dir(dir.path().join("log")).unwrap();

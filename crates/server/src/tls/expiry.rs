@@ -165,7 +165,7 @@ mod tests {
     const REPLACE: Care = Care::Replace;
 
     #[test]
-    fn a_certificate_is_told_of_in_time_and_one_that_the_node_renews_only_if_it_does_not() {
+    fn expiry_warning_depends_on_renewal_method() {
         let begun = UNIX_EPOCH + Duration::from_secs(1_790_000_000);
         let one = |name, days: u32, care| {
             let path = PathBuf::from(name).with_extension("pem");
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_metrics_have_the_ends_and_whether_a_file_cannot_be_used() {
+    fn metrics_report_expiry_and_reload_failure() {
         let certificates = Certificates::default();
         let valid = UNIX_EPOCH..=UNIX_EPOCH + Duration::from_secs(77);
         let node = Certificate { name: "node", path: PathBuf::new(), valid, care: REPLACE };

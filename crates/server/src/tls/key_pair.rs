@@ -169,7 +169,7 @@ mod tests {
     use crate::config::example_in;
 
     #[test]
-    fn a_renewed_pair_counts_until_an_operator_puts_another_one_into_its_place() {
+    fn configured_change_overrides_renewed_pair() {
         let (dir, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
         let mut config = example_in(dir.path());
         (config.client.certificate, config.client.key) = (dir.path().join("s.pem"), dir.path().join("s.key"));

@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_authority_of_client_ports_makes_no_clients_although_clients_need_it_in_their_file() {
+    fn server_ca_is_not_trusted_for_clients() {
         let (dir, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
         let clients = CertificateAuthority::create("clients", now).unwrap();
         let servers = CertificateAuthority::create_for_servers("servers", now).unwrap();

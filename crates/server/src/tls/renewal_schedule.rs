@@ -79,7 +79,7 @@ mod tests {
     const DAY: Duration = Duration::from_hours(24);
 
     #[test]
-    fn certificates_are_renewed_after_two_thirds_of_their_life_and_not_all_at_once() {
+    fn renewal_is_jittered_after_two_thirds() {
         let now = SystemTime::UNIX_EPOCH + 20_000 * DAY;
         let (valid, lifetime) = (|days: u32| now - CLOCK_SLACK..=now + days * DAY, 90 * DAY);
         let at = |first, days| due(&valid(days), lifetime, &[first; 32]).duration_since(now).unwrap();
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_is_not_in_date_is_due_and_one_of_another_authority_never() {
+    fn invalid_certificate_is_due_unless_external() {
         let now = SystemTime::UNIX_EPOCH + 20_000 * DAY;
         let certificate = CertificateAuthority::create("nodes", now).unwrap();
         let certificate = certificate.issue_node(ClusterId([7; 16]), NodeId(1), &[], now).unwrap().certificate;

@@ -441,7 +441,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_a_host_and_a_port() {
+    fn address_requires_host_and_port() {
         for good in ["127.0.0.1:7401", "node-1.example:1", "[::1]:7401"] {
             assert!(is_address(good), "{good}");
         }
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_id_or_address_is_refused() {
+    fn invalid_id_and_address_are_rejected() {
         let member = Member { peer_address: "x".to_owned(), client_address: "h:1".to_owned() };
         let error = check_node(NodeId(0), &member).unwrap_err();
         assert!(error.message.starts_with("2 validation errors detected: Value '0' at 'id'"), "{}", error.message);

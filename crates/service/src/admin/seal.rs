@@ -628,7 +628,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-    async fn providers_are_used_by_one_request_at_a_time() {
+    async fn provider_access_is_serialized() {
         let custody = Arc::new(Slow::default());
         let providers = Providers::new(custody.clone());
         let ask = |_| {
@@ -642,7 +642,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_its_caller_has_left_goes_on_and_keeps_the_turn() {
+    async fn abandoned_work_keeps_the_lock() {
         let providers = Providers::new(Arc::new(Slow::default()));
         let (started, has_started) = mpsc::channel();
         let (go_on, may_go_on) = mpsc::channel::<()>();
@@ -663,7 +663,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failure_is_told_as_the_custody_tells_it() {
+    async fn custody_error_is_passed_through() {
         let providers = Providers::new(Arc::new(Slow::default()));
         let refused = providers.ask(|custody| custody.prepare(None, &KeyringChange::RotateRoot, &[]).map(drop)).await;
         let refused = refused.unwrap_err();
@@ -726,7 +726,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_are_taken_as_they_were_given() {
+    fn credentials_are_parsed_verbatim() {
         let share = CredentialInput { passphrase: None, share: Some(Plaintext::copy_from(b"CKS-7")) };
         let taken = given(Some(vec![passphrase("horse"), share])).unwrap();
         let [Given::Passphrase(passphrase), Given::Share(share)] = &taken[..] else { panic!("{taken:?}") };
@@ -739,7 +739,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_is_none_or_two_is_refused() {
+    fn request_needs_exactly_one_valid_change() {
         let unknown = ProviderInput { kind: Some("99".to_owned()), ..ProviderInput::default() };
         let many = NewSharesInput { shares: Some(256), threshold: Some(3) };
         for (input, text) in [

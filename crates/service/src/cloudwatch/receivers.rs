@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn only_server_errors_timeouts_and_throttling_are_retried() {
+    fn only_transient_statuses_are_retried() {
         let is_permanent =
             |code| Failure::of_post(&FetchError::Status(StatusCode::from_u16(code).unwrap())).is_permanent;
         assert!([301, 400, 401, 403, 404, 410, 413].into_iter().all(is_permanent));

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn raw_messages_that_claim_another_origin_get_no_body_signature() {
+    fn spoofed_origin_gets_no_body_signature() {
         let (envelope, alarm) = (json!({ "TopicArn": FOREIGN }).to_string(), alarm_of("000000000001").to_string());
         for body in [
             json!({ "TopicArn": OWN, "Message": alarm }).to_string(),
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn body_signature_cannot_stand_in_for_the_full_one() {
+    fn body_signature_cannot_forge_v2() {
         let stolen = sign_raw(&[FOREIGN, "id", "1", "body"].join("\n")).unwrap();
         assert_ne!(stolen, Signer::new(b"key").sign(FOREIGN, "id", "1", "body"));
     }

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn abandoned_jobs_of_one_account_leave_a_thread_for_another() {
+    async fn abandoned_jobs_cannot_starve_other_accounts() {
         let workers = Workers::for_requests();
         let [busy, other] = [1, 2].map(|number| AccountId::from_number(number).unwrap());
         let mut releases = Vec::new();

@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_policy_gives_power_whatever_way_it_is_written() {
+    fn admin_policy_is_detected_in_any_form() {
         for (statement, expected) in [
             (r#""Effect":"Allow","Action":"*""#, true),
             (r#""Effect":"Allow","Action":"conclave:*""#, true),

@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_refusal_has_its_words_and_a_code_of_iam() {
+    fn every_rejection_maps_to_iam_error() {
         let entity = Entity::User(UserName::parse("anna").unwrap());
         for known in IdentityRefusal::ALL {
             let error = refusal(*known, &entity);

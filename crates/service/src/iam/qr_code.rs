@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_becomes_a_png() {
+    fn seed_renders_as_png() {
         let text = address("anna@home", "123456789012".parse().unwrap(), &Plaintext::copy_from(b"JBSWY3DPEHPK3PXP"));
         let shown = String::from_utf8(text.expose_secret().to_vec()).unwrap();
         assert_eq!(shown, "otpauth://totp/Conclave:anna%40home%40123456789012?secret=JBSWY3DPEHPK3PXP&issuer=Conclave");

@@ -117,7 +117,7 @@ mod tests {
     const ROOT: &str = r#"{"AWS":"arn:aws:iam::123456789012:root"}"#;
 
     #[test]
-    fn who_may_put_the_policy_again_is_not_locked_out() {
+    fn put_key_policy_permission_avoids_lockout() {
         for (principal, action, resource) in [
             (ROOT, "kms:*", "*"),
             (r#"{"AWS":"123456789012"}"#, "kms:PutKeyPolicy", "*"),
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_not_is_locked_out() {
+    fn missing_permission_is_a_lockout() {
         let condition = r#","Condition":{"Bool":{"aws:SecureTransport":"true"}}"#;
         for (principal, action, resource, condition) in [
             (r#"{"AWS":"arn:aws:iam::210987654321:root"}"#, "kms:*", "*", ""),
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_that_may_is_known_by_its_arn_and_its_id() {
+    fn role_matches_by_arn_and_id() {
         let role = UniqueId::new(IdentityKind::Role, [b'B'; 17]);
         let session = Principal::Session(Arc::new(SessionPrincipal {
             account: "123456789012".parse().unwrap(),
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn stars_stand_for_any_text_and_question_marks_for_one_byte() {
+    fn wildcards_match_text_and_single_bytes() {
         for (pattern, text, fits) in [
             ("*", "", true),
             ("a*c", "abbc", true),

@@ -284,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_are_tried_again_after_ever_longer_pauses() {
+    fn failures_back_off_exponentially() {
         let mut pause = pause_after(Turn::Step, LOOK_EVERY);
         assert_eq!(pause, PAUSE);
         let mut pauses = Vec::new();

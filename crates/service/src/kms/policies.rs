@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn policies_that_nobody_wrote_are_of_the_grammar() {
+    fn generated_policies_parse() {
         let namespace =
             Namespace { account: "123456789012".parse().unwrap(), region: Region::parse("us-east-1").unwrap() };
         for text in [default_policy(namespace.account), policy_of_the_service(&namespace)] {

@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_gone_when_log_and_checkpoints_begin_behind_its_end() {
+    fn key_is_gone_once_files_postdate_destruction() {
         for (log_from, state_from, left) in [(101, 100, false), (100, 100, true), (101, 99, true), (1, 0, true)] {
             let holdings = holdings(log_from, state_from);
             assert_eq!(!remains_of(DESTROYED, &holdings).is_none(), left, "{log_from} {state_from}");
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_silent_member_has_is_not_known() {
+    fn unresponsive_member_makes_status_unknown() {
         let (free, holds, silent) = (Ok(holdings(101, 100)), Ok(holdings(50, 40)), Err("no answer".to_owned()));
         assert_eq!(status([free.clone(), free.clone()]).is_gone(), Some(true));
         assert_eq!(status([free.clone(), silent.clone()]).is_gone(), None);
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_named_by_id_or_arn() {
+    fn key_is_named_by_id_or_arn() {
         let named = |key: &str| {
             let input = ShredStatusInput { key_id: Some(key.to_owned()), compact: None };
             parse(input).map(|request| request.key)

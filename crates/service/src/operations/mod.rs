@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_field_of_a_request_has_its_place_in_the_input() {
+    fn every_request_field_has_an_input_slot() {
         for operation in api::OPERATIONS {
             let mut request = Request::new(operation);
             let fields = operation.request.fields;

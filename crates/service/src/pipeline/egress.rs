@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_list_all_may_be_reached_but_this_machine_its_link_and_the_nodes() {
+    fn default_blocks_local_and_node_addresses() {
         let reach = Reach::default();
         for (address, expected) in [
             ("10.0.0.2:443", [true, true]),
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_lets_in_its_networks_and_hosts_and_nothing_that_is_out_of_reach_anyway() {
+    fn allowlist_never_overrides_blocked_addresses() {
         let listed =
             destinations(&["10.1.0.0/16", "2001:db8::/32", "192.0.2.7"], &["Login.example.com", "*.corp.example"]);
         let reach = Reach { destinations: listed.unwrap(), ..Reach::default() };
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_network_and_no_host_is_refused() {
+    fn invalid_allowlist_entries_are_rejected() {
         for (networks, hosts) in [
             (&["10.1.0.0/33"][..], &[][..]),
             (&["example.com"], &[]),
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_function_may_be_on_this_machine_and_not_at_a_port_of_a_node() {
+    async fn rotators_reach_loopback_except_node_ports() {
         let member = Member { peer_address: "127.0.0.1:7401".to_owned(), client_address: "127.0.0.1:7400".to_owned() };
         let members: Box<dyn Fn() -> Vec<Member> + Send + Sync> = Box::new(move || vec![member.clone()]);
         let reach = Reach { members: Some(members), ..Reach::default() };
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_nodes_are_found_by_what_the_membership_says() {
+    async fn nodes_are_resolved_from_membership() {
         let member = |port: u16| Member {
             peer_address: format!("localhost:{port}"),
             client_address: format!("127.0.0.1:{}", port + 1),

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn announcing_takes_nothing() {
+    fn announced_size_is_not_charged() {
         let intake = Intake::default();
         let many: Vec<Held> = (0..1_000).map(|_| intake.begin(None, 1 << 20).unwrap()).collect();
         assert_eq!(intake.held(), many.len() * OVERHEAD);

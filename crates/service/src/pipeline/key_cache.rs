@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_opened_again_and_an_older_state_does_not_undo_it() {
+    fn older_state_keeps_newer_entry_cached() {
         let opened = Opened::<String, u32>::new(8);
         assert_eq!(*opened.get_or_open("a", 1, open(10)).unwrap(), 10);
         assert_eq!(*opened.get_or_open("a", 1, open(99)).unwrap(), 10);
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_dropped_is_gone_once_nobody_holds_it() {
+    fn evicted_value_drops_with_last_reference() {
         let opened = Opened::<u32, u32>::new(8);
         let held = opened.get_or_open(&1, 1, open(10)).unwrap();
         let other = Arc::downgrade(&opened.get_or_open(&2, 1, open(20)).unwrap());
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_the_capacity_is_kept() {
+    fn cache_never_exceeds_capacity() {
         let opened = Opened::<u32, u32>::new(3);
         for name in 0..10 {
             opened.get_or_open(&name, 1, open(name)).unwrap();

@@ -462,19 +462,19 @@ mod tests {
     }
 
     #[test]
-    fn a_principal_that_is_alone_has_the_whole_node() {
+    fn lone_principal_is_never_throttled() {
         assert_eq!(admitted(&contended(), &principal(1), 100_000), 100_000);
     }
 
     #[test]
-    fn without_contention_nobody_is_throttled() {
+    fn no_throttling_without_contention() {
         let throttle = Throttle::new(ServiceLimits::default());
         assert_eq!(admitted(&throttle, &principal(1), 1), 1);
         assert_eq!(admitted(&throttle, &principal(2), 100_000), 100_000);
     }
 
     #[test]
-    fn under_contention_the_greedy_are_throttled_and_the_modest_are_not() {
+    fn contention_throttles_only_greedy_principals() {
         let throttle = contended();
         let (greedy, modest) = (principal(1), principal(2));
         let (mut to_greedy, mut to_modest) = (0, 0);
@@ -492,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn three_who_ask_for_all_get_a_third_each() {
+    fn greedy_principals_get_equal_shares() {
         let throttle = contended();
         let all: Vec<Principal> = (1..=3).map(principal).collect();
         // The first sends ten times as many requests as the others.
@@ -507,7 +507,7 @@ mod tests {
     }
 
     #[test]
-    fn sessions_of_one_role_have_one_share() {
+    fn sessions_of_a_role_share_one_bucket() {
         let throttle = contended();
         let role = types::UniqueId::new(types::IdentityKind::Role, [b'A'; 17]);
         let session = |number: usize| {
@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn those_who_have_left_have_no_share() {
+    fn inactive_principals_have_no_share() {
         let throttle = contended();
         admitted(&throttle, &principal(2), 10);
         let later = throttle.begun + 3 * limits::SHARE_PERIOD;
@@ -535,7 +535,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ceiling_lets_a_burst_through_and_then_its_rate() {
+    fn ceiling_allows_burst_then_steady_rate() {
         let throttle = Throttle::new(ServiceLimits { requests: rate(10, 5), failures: None });
         let at = |ms| throttle.begun + Duration::from_millis(ms);
         let count = |who: u64, ms, times: usize| {
@@ -548,7 +548,7 @@ mod tests {
     }
 
     #[test]
-    fn guessing_is_slow_and_shuts_nobody_else_out() {
+    fn guessing_is_throttled_without_locking_out_others() {
         let throttle = Throttle::new(ServiceLimits { requests: None, failures: rate(10, 5) });
         let known = || true;
         let (here, there) = ([10, 0, 0, 1], [10, 0, 0, 2]);
@@ -566,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_guesses_names_is_refused_with_those_that_are_not_known() {
+    fn failing_address_is_throttled_for_unknown_credentials() {
         let throttle = Throttle::new(ServiceLimits { requests: None, failures: rate(10, 5) });
         let here = [10, 0, 0, 1];
         for guess in 0..50 {
@@ -583,7 +583,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_that_fail_are_refused_before_they_are_checked_and_shut_out_nobody_who_was_vouched_for() {
+    fn failed_claims_do_not_lock_out_verified_ones() {
         let throttle = Throttle::new(ServiceLimits { requests: None, failures: rate(10, 5) });
         let here = caller([10, 0, 0, 1], "AKID", throttle.begun);
         let there = caller([10, 0, 0, 2], "AKID", throttle.begun);
@@ -604,7 +604,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_in_flight_are_bounded_and_come_back() {
+    fn in_flight_requests_are_bounded_and_released() {
         let throttle = Throttle::new(ServiceLimits::default());
         let one = caller([10, 0, 0, 1], "AKID", throttle.begun);
         let all: Vec<Turn<'_>> =
@@ -616,7 +616,7 @@ mod tests {
     }
 
     #[test]
-    fn buckets_are_bounded_and_the_emptiest_stays() {
+    fn eviction_keeps_the_emptiest_bucket() {
         let throttle = Throttle::new(ServiceLimits { requests: None, failures: rate(1, 5) });
         let guesser = caller([10, 0, 0, 1], "AKIDVICTIM", throttle.begun);
         for _ in 0..5 {
@@ -631,7 +631,7 @@ mod tests {
     }
 
     #[test]
-    fn many_threads_count_as_one() {
+    fn fair_share_holds_across_threads() {
         let throttle = contended();
         let (greedy, modest) = (principal(1), principal(2));
         std::thread::scope(|scope| {

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn rotations_begin_one_after_the_other_and_faster_when_too_many_are_due() {
+    async fn starts_are_staggered_and_backlog_accelerates() {
         let mut pace = Pace::new(5);
         assert_eq!(pace.room(), 2);
         assert_eq!(begins(&mut pace, 1_000).await.as_secs(), 199);

@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_tags_match_by_prefix_in_the_given_case() {
+    fn names_and_tags_match_case_sensitive_prefix() {
         use FilterKey::{Name, TagKey, TagValue};
         let secret = secret("/testing2", None, &[("Env", "prod"), ("team", "Core")]);
         let cases: &[(FilterKey, &[&str], bool)] = &[
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn tag_keys_and_values_of_two_filters_need_not_be_of_one_tag() {
+    fn key_and_value_may_match_different_tags() {
         let secret = secret("s", None, &[("a", "1"), ("b", "2")]);
         let both = |key, value| [filter(FilterKey::TagKey, &[key]), filter(FilterKey::TagValue, &[value])];
         assert!(matches_all(&both("a", "2"), &secret, None));
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn all_looks_for_the_words_in_one_attribute() {
+    fn all_filter_matches_within_one_attribute() {
         let cases: &[(&str, &str, bool)] = &[
             ("SecretOne", "sec", true),
             ("SecretOne", "one", true),
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_without_the_attribute_matches_negated_values_only() {
+    fn missing_attribute_matches_only_negated_values() {
         let secret = secret("s", None, &[]);
         for key in [FilterKey::Description, FilterKey::TagKey, FilterKey::PrimaryRegion, FilterKey::OwningService] {
             assert!(!matches_all(&[filter(key, &["a"])], &secret, None), "{key:?}");
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn only_replicated_secrets_have_a_primary_region() {
+    fn primary_region_filter_requires_replication() {
         let secret = secret("s", None, &[]);
         let east = Region::parse("us-east-1").unwrap();
         for (value, primary, expected) in [
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn only_one_positive_name_is_a_prefix_to_start_from() {
+    fn name_prefix_requires_single_positive_value() {
         let name = |values| [filter(FilterKey::All, &["x"]), filter(FilterKey::Name, values)];
         assert_eq!(name_prefix(&name(&["a"])), Some("a"));
         assert_eq!(name_prefix(&name(&["!a"])), None);
@@ -478,7 +478,7 @@ mod tests {
     proptest! {
         /// The reference implementation checks each search term against every word of the attribute.
         #[test]
-        fn words_are_found_as_if_each_was_sought_alone(sought in "[aAbB1é /]{0,12}", attribute in "[aAbB1é /]{0,16}") {
+        fn word_search_matches_naive_search(sought in "[aAbB1é /]{0,12}", attribute in "[aAbB1é /]{0,16}") {
             let begins = |begin: &str| {
                 let starts = |word: &str| word.to_ascii_lowercase().starts_with(&begin.to_ascii_lowercase());
                 words(&attribute).any(starts)
@@ -489,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_a_secret_are_found_once_for_all_values() {
+    fn secret_is_tokenized_once() {
         let words = "word ".repeat(limits::DESCRIPTION_CHARS / 5);
         let secret = secret("s", Some(&words), &[]);
         let steps = |values: &[&str]| {
@@ -506,7 +506,7 @@ mod tests {
     /// Searches maximum-length attributes for ten values, each with as many words as fit. The cost must be one pass
     /// over the secret per value, not one per word.
     #[test]
-    fn the_work_for_a_secret_does_not_grow_with_the_words_that_are_sought() {
+    fn cost_does_not_grow_with_search_terms() {
         let many_words = |chars: usize| "zz ".repeat(chars / 3);
         let (key, value) = (many_words(limits::TAG_KEY_CHARS), many_words(limits::TAG_VALUE_CHARS));
         let secret = secret(

@@ -263,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bounds_hold_all_names_of_a_prefix_and_no_other() {
+    fn name_bounds_cover_exactly_the_prefix() {
         let name = |text: &str| SecretName::parse(text).unwrap();
         let Some((Included(first), Included(last))) = name_bounds(Some("prod/")) else { panic!("no bounds") };
         for inside in ["prod/", "prod/!", "prod/a", "prod/zzz", &format!("prod/{}", "z".repeat(507))] {

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn suffixes_use_every_letter_and_digit_about_equally() {
+    fn arn_suffixes_are_uniform() {
         let namespace =
             Namespace { account: "123456789012".parse().unwrap(), region: Region::parse("us-east-1").unwrap() };
         let name = SecretName::parse("n").unwrap();

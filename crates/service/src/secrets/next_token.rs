@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn positions_come_back_as_they_were() {
+    fn positions_round_trip() {
         let name = SecretName::parse(&"n".repeat(512)).unwrap();
         for position in [
             Position::Created(SecretUid(7)),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_good_for_its_own_listing_only() {
+    fn token_is_bound_to_its_listing() {
         let barrier = Barrier::ephemeral(ClusterId([1; 16]));
         let root = Principal::Root("123456789012".parse().unwrap());
         let home = namespace("us-east-1");
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_of_versions_is_good_for_its_own_secret_only() {
+    fn version_token_is_bound_to_its_secret() {
         let barrier = Barrier::ephemeral(ClusterId([1; 16]));
         let root = Principal::Root("123456789012".parse().unwrap());
         let (home, name) = (namespace("us-east-1"), SecretName::parse("s").unwrap());
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tampered_token_is_refused() {
+    fn tampered_token_is_rejected() {
         let barrier = Barrier::ephemeral(ClusterId([1; 16]));
         let root = Principal::Root("123456789012".parse().unwrap());
         let (home, own) = (namespace("us-east-1"), request(|_| {}));
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_token_is_one_that_may_come_back() {
+    fn longest_token_fits_length_limit() {
         let barrier = Barrier::ephemeral(ClusterId([1; 16]));
         let root = Principal::Root("123456789012".parse().unwrap());
         let (home, own) = (namespace("us-east-1"), request(|_| {}));

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_has_its_length_and_a_character_of_each_type() {
+    fn password_has_length_and_required_types() {
         for length in [4, 5, 32, 4096] {
             for _ in 0..50 {
                 let password = made(of_length(length));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn excluded_characters_never_stand_in_a_password() {
+    fn excluded_characters_never_appear() {
         let input = || GetRandomPasswordInput {
             exclude_characters: Some("abcdefABCDEF/@\"' \\".to_owned()),
             exclude_numbers: Some(true),
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn types_that_are_not_required_may_be_missing() {
+    fn optional_types_may_be_missing() {
         let input = || GetRandomPasswordInput { require_each_included_type: Some(false), ..of_length(1) };
         let types: std::collections::BTreeSet<bool> =
             (0..200).map(|_| made(input()).bytes().all(|byte| byte.is_ascii_alphanumeric())).collect();
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn every_character_and_every_place_is_drawn_about_equally() {
+    fn characters_and_positions_are_uniform() {
         let mut draws = Draws::default();
         for end in [1, 3, 10, 62, 94] {
             let mut seen = BTreeMap::<usize, u32>::new();
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn two_passwords_are_never_the_same() {
+    fn passwords_are_unique() {
         assert_ne!(made(of_length(32)), made(of_length(32)));
     }
 }

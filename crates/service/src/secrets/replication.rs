@@ -423,7 +423,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_command_carries_so_many_wraps() {
+    fn wraps_per_command_are_limited() {
         assert!(must_fit(100, limits::WRAPS_PER_COMMAND / 100).is_ok());
         for (versions, regions) in [(100, limits::WRAPS_PER_COMMAND / 100 + 1), (usize::MAX, 2)] {
             assert_eq!(must_fit(versions, regions).unwrap_err().code, ErrorCode::InvalidParameter);

@@ -63,12 +63,12 @@ mod tests {
     }
 
     #[test]
-    fn every_web_identity_of_the_corpus_is_taken_or_refused() {
+    fn web_identity_corpus_passes() {
         assert!(for_each_of("web_identity", super::web_identity) >= 5);
     }
 
     #[test]
-    fn every_session_of_the_corpus_is_opened_or_refused() {
+    fn session_corpus_passes() {
         assert!(for_each_of("session", super::session) >= 5);
     }
 }

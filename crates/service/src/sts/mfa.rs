@@ -149,7 +149,7 @@ mod tests {
 
     /// Test vectors from RFC 6238, appendix B, truncated to the last six digits.
     #[test]
-    fn codes_are_those_of_the_rfc() {
+    fn codes_match_rfc_vectors() {
         let codes = Codes::new(SEED).unwrap();
         for (seconds, code) in [
             (59, 287_082),
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn two_codes_in_a_row_tell_how_far_a_clock_is_off() {
+    fn consecutive_codes_reveal_clock_drift() {
         let codes = Codes::new(SEED).unwrap();
         let shown = |step: u64| codes.at(step).unwrap();
         let now = 1_700_000_010_u64;
@@ -185,7 +185,7 @@ mod tests {
 
     /// Test vectors from RFC 4648, section 10, without padding.
     #[test]
-    fn seeds_are_written_in_base_32() {
+    fn base32_matches_rfc_vectors() {
         for (bytes, text) in [
             ("", ""),
             ("f", "MY"),
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn seeds_are_as_long_as_awss() {
+    fn seed_length_matches_aws() {
         let (one, other) = (draw_seed(), draw_seed());
         let text = base32(&one);
         assert_eq!(text.len(), 64);

@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_contradicts_what_only_another_line_can_have_reported() {
+    fn only_diverged_history_contradicts() {
         let line = boots(5, &[50, 60, 70]);
         for known in [boot(5, 50), boot(6, 60), boot(7, 70), boot(4, 1), boot(0, 9)] {
             assert!(!line.contradicts(known), "{known:?}");
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_is_put_back_contradicts_however_often_it_is_started() {
+    fn rolled_back_copy_contradicts_after_restarts() {
         let copy = boots(5, &[50]);
         let mut original = copy.clone();
         original.raise(60);
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_never_contradicts_what_it_has_reported_itself() {
+    fn own_reports_never_contradict() {
         let mut line = boots(1, &[1]);
         let mut reported = vec![line.last()];
         for nonce in 2..300 {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_boot_of_the_line_makes_it_forget() {
+    fn trimming_requires_matching_boot() {
         let mut line = boots(5, &[50, 60, 70]);
         for other in [boot(5, 50), boot(6, 61), boot(8, 80), boot(4, 40)] {
             assert!(!line.forget_before(other), "{other:?}");
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_neither_empty_nor_too_long_nor_beyond_all_numbers() {
+    fn rejects_empty_long_or_overflowing_history() {
         assert_eq!(Boots::new(1, Vec::new()), None);
         assert!(Boots::new(1, vec![0; Boots::MAX]).is_some());
         assert_eq!(Boots::new(1, vec![0; Boots::MAX + 1]), None);

@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn data_of_another_level_is_refused_in_words_that_name_the_releases() {
+    fn unsupported_level_error_names_releases() {
         let newest = Level::NEWEST.0;
         let next = newest + 1;
         assert_eq!(
@@ -329,13 +329,13 @@ mod tests {
     }
 
     #[test]
-    fn levels_are_printed_as_a_range() {
+    fn levels_display_as_range() {
         assert_eq!(Levels { oldest: Level(2), newest: Level(4) }.to_string(), "levels 2-4");
         assert_eq!(Levels::UNNAMED.to_string(), "level 1");
     }
 
     #[test]
-    fn records_have_names_for_people() {
+    fn downgrade_error_names_blocking_records() {
         let key = |kind, id| RecordKey { kind, id, part: 0 };
         let above = vec![key(RecordKind::RotationJob, 7), key(RecordKind::Keyring, 0)];
         let refusal = needed_by(Level(2), &above, name_of);

@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quota_has_one_name_in_kebab_case_and_a_default_within_its_bounds() {
+    fn names_are_unique_and_defaults_in_bounds() {
         for (at, quota) in Quota::ALL.iter().enumerate() {
             let name = quota.name();
             assert!(name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{name}");

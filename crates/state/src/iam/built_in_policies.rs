@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_document_is_a_policy() {
+    fn every_document_parses() {
         for policy in BuiltInPolicy::ALL {
             let parsed = Policy::parse(policy.text(), Kind::Identity);
             assert_eq!(parsed.as_ref(), Ok(policy.policy().as_ref()), "{policy:?}");
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn each_allows_what_its_name_says_and_no_more() {
+    fn policies_allow_only_intended_actions() {
         use BuiltInPolicy as P;
         let read = "secretsmanager:GetSecretValue";
         let who_reads = |policy: &&BuiltInPolicy| allows(**policy, read);

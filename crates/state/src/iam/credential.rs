@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_has_a_revocation_of_its_own() {
+    fn every_kind_has_specific_revocation() {
         for kind in CredentialKind::ALL {
             let mut specific = Revocation::ALL.iter().filter(|revocation| **revocation != Revocation::CloseAccount);
             assert!(specific.any(|revocation| revocation.targets().contains(kind)), "{kind:?}");

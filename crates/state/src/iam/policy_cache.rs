@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_texts_are_parsed_once_and_other_principals_make_another_policy() {
+    fn shares_entries_by_text_and_principals() {
         let (cache, parsed) = (Cache::new(BYTES), Cell::new(0));
         let one = get(&cache, &source("Get"), &parsed);
         assert!(Arc::ptr_eq(&one, &get(&cache, &source("Get"), &parsed)));
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cache_keeps_no_more_than_it_may_and_parses_again() {
+    fn evicts_over_capacity_and_reparses() {
         let (cache, parsed) = (Cache::new(BYTES), Cell::new(0));
         let names: Vec<_> = (0..20).map(|number| source(&format!("Get{number:02}"))).collect();
         let first = Arc::downgrade(&get(&cache, &names[0], &parsed));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_that_is_larger_than_the_cache_is_of_use_all_the_same() {
+    fn oversized_policy_is_returned_uncached() {
         let (cache, parsed) = (Cache::new(1), Cell::new(0));
         assert_eq!(get(&cache, &source("Get"), &parsed).statements().len(), 1);
         assert!(cache.kept.lock().unwrap().policies.is_empty());

@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_be_read_denies_everything() {
+    fn unparsable_policy_denies_everything() {
         let subject = Subject::from_arn("arn:aws:iam::123456789012:user/anna").unwrap();
         let context = Context::new();
         let owner = "123456789012".parse().unwrap();

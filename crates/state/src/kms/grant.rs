@@ -463,7 +463,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_is_read_as_it_is_written() {
+    fn grant_id_round_trips() {
         let id = GrantId(std::array::from_fn(|at| u8::try_from(at * 7 % 256).unwrap()));
         assert_eq!(GrantId::parse(&id.to_string()), Some(id));
         for wrong in ["", &id.to_string()[1..], &id.to_string().to_uppercase(), &format!("{id}00"), &"g".repeat(64)] {
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_have_one_name_and_one_number_each() {
+    fn operation_names_and_numbers_are_unique() {
         for (place, operation) in GrantOperation::ALL.iter().enumerate() {
             assert_eq!(GrantOperation::parse(operation.name()), Some(*operation));
             assert_eq!(*operation as usize, place + 1);

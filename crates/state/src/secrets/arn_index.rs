@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arns_that_end_alike_are_two() {
+    fn arns_with_same_suffix_are_distinct() {
         let [one, two, short] = ["arn:one-a1b2c3d4", "arn:two-a1b2c3d4", "c3d4"].map(SecretArn::from_stored);
         let mut arns = Arns::default();
         arns.insert(&one, SecretUid(1));
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn many_at_once_are_found_as_those_that_came_one_by_one() {
+    fn bulk_build_matches_individual_inserts() {
         let arns = ["arn:one-a1b2c3d4", "arn:two-a1b2c3d4", "arn:three-00000000", "c3d4"].map(SecretArn::from_stored);
         let entries = || arns.iter().zip(1..).map(|(arn, uid)| Entry::new(arn, SecretUid(uid)));
         let mut one_by_one = Arns::default();

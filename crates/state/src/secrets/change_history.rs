@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_removals_are_forgotten_by_number() {
+    fn evicts_oldest_tombstones_over_limit() {
         let mut changes = changes();
         (1..=5).for_each(|index| changes.remember(gone(index, 0), 3));
         assert_eq!(known(&changes), (vec![3, 4, 5], 2));
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn removals_are_forgotten_by_age() {
+    fn evicts_expired_tombstones() {
         let days = 24;
         let mut changes = changes();
         for (index, hours) in [(1, 0), (2, days), (3, 30 * days), (4, 31 * days + 1)] {

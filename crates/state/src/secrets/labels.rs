@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn each_put_demotes_the_current_version_and_forgets_the_previous_one() {
+    fn put_demotes_current_and_drops_previous() {
         Trace::default()
             .put(1, "C")
             .shows(&[(1, "C")])
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn pending_survives_the_move_of_current_and_vanishes_with_the_next_put() {
+    fn pending_survives_promotion_until_next_put() {
         Trace::default()
             .put(1, "C")
             .put(2, "Pend")
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_value_gives_up_what_was_pending() {
+    fn new_current_value_drops_pending() {
         Trace::default().put(1, "C").put(2, "Pend").put(3, "C").shows(&[(3, "C"), (1, "P")]);
         Trace::default().put(1, "C").put(2, "Pend mine").put(3, "C").shows(&[(3, "C"), (1, "P"), (2, "mine")]);
         // A put that does not move AWSCURRENT leaves AWSPENDING alone.
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_rotation_takes_pending_along() {
+    fn second_rotation_moves_pending() {
         Trace::default()
             .put(1, "C")
             .put(2, "Pend")
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn custom_labels_stay_on_a_version_that_is_demoted() {
+    fn custom_labels_stay_on_demoted_version() {
         let mut by_stage_update = Trace::default();
         by_stage_update.put(1, "C").put(2, "PUT0").move_current_to(2).shows(&[(1, "P"), (2, "C PUT0")]);
         by_stage_update.put(3, "x").move_current_to(3).shows(&[(3, "C x"), (2, "P PUT0")]);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn custom_labels_move_to_the_version_that_names_them() {
+    fn custom_labels_move_to_new_version() {
         let mut trace = Trace::default();
         trace.put(1, "C").put(2, "one two three").shows(&[(1, "C"), (2, "one two three")]);
         trace.put(3, "one two four").shows(&[(1, "C"), (2, "three"), (3, "one two four")]);
@@ -179,14 +179,14 @@ mod tests {
     }
 
     #[test]
-    fn removing_a_custom_label_leaves_previous_alone() {
+    fn removing_custom_label_keeps_previous() {
         let mut trace = Trace::default();
         trace.put(1, "C").put(2, "C PENDING").shows(&[(1, "P"), (2, "C PENDING")]);
         trace.remove("PENDING").shows(&[(1, "P"), (2, "C")]);
     }
 
     #[test]
-    fn the_first_version_becomes_current_whatever_it_asks_for() {
+    fn first_version_always_becomes_current() {
         Trace::default().put(1, "Pend").shows(&[(1, "C Pend")]);
         Trace::default().put(1, "mine").shows(&[(1, "C mine")]);
         Trace::default().put(1, "C").shows(&[(1, "C")]);
@@ -195,24 +195,24 @@ mod tests {
     }
 
     #[test]
-    fn current_and_pending_of_one_put_both_stand_on_the_new_version() {
+    fn put_can_set_current_and_pending() {
         Trace::default().put(1, "C Pend").put(2, "C Pend").shows(&[(2, "C Pend"), (1, "P")]);
     }
 
     #[test]
-    fn previous_can_be_named_like_any_label() {
+    fn previous_can_be_set_explicitly() {
         let mut trace = Trace::default();
         trace.put(1, "C").put(2, "C").put(3, "P").shows(&[(2, "C"), (3, "P")]);
         trace.put(4, "C P").shows(&[(4, "C"), (2, "P")]);
     }
 
     #[test]
-    fn a_label_named_twice_is_one_label() {
+    fn duplicate_labels_are_merged() {
         Trace::default().put(1, "x x C C").shows(&[(1, "C x")]);
     }
 
     #[test]
-    fn labels_are_case_sensitive_and_may_begin_with_aws() {
+    fn labels_are_case_sensitive_and_allow_aws_prefix() {
         Trace::default()
             .put(1, "C")
             .put(2, "AWSSOMETHING awssomething")

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn every_version_is_found_by_place_id_and_part() {
+    fn lookup_by_index_id_and_part() {
         for count in 0..=3 * BLOCK as u64 + 1 {
             let versions: Versions = (0..count).map(|part| entry(2 * part)).collect();
             assert_eq!((versions.len() as u64, versions.is_empty()), (count, count == 0));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_that_end_alike_are_two() {
+    fn ids_with_same_suffix_are_distinct() {
         let entry = |part, start: &str| {
             let id = VersionId::parse(&format!("{start}{:032}", 0)).unwrap();
             VersionEntry::new(
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_does_not_see_what_becomes_of_the_other() {
+    fn clones_are_independent() {
         let before: Versions = (0..20).map(entry).collect();
         for part in 0..20 {
             let mut after = before.clone();
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_whatever_the_blocks() {
+    fn equality_ignores_block_boundaries() {
         let mut cut: Versions = (0..30).map(entry).collect();
         cut.retain(|entry| entry.version.part % 3 == 0);
         let made: Versions = (0..30).step_by(3).map(entry).collect();

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn every_name_is_found_whatever_they_have_in_common() {
+    fn indexes_names_with_common_prefixes() {
         let long = "a".repeat(40);
         let longer = format!("{long}b");
         for texts in [
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_later_one_of_two_of_one_name_is_named() {
+    fn duplicate_name_reports_later_secret() {
         let long = "a".repeat(40);
         assert_eq!(index(names(&["b", "a", "b"])).unwrap_err(), SecretUid(3));
         assert_eq!(index(names(&[&long, &long])).unwrap_err(), SecretUid(2));

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_lists_become_one_with_each_entry_once() {
+    fn merge_deduplicates_sorted_inputs() {
         let merged = |one: &str, other: &str| merged(one.chars(), other.chars()).collect::<String>();
         for (one, other, expected) in [("", "", ""), ("ac", "", "ac"), ("", "b", "b"), ("acd", "abde", "abcde")] {
             assert_eq!((merged(one, other), merged(other, one)), (expected.to_owned(), expected.to_owned()));
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_has_its_own_entries_in_order_and_knows_their_number() {
+    fn lists_are_separate_sorted_and_counted() {
         let mut lists = Lists::default();
         for (key, value) in [(2, "b"), (1, "z"), (2, "a"), (2, "c"), (2, "a"), (3, "a")] {
             lists.insert(key, value);

@@ -5,7 +5,7 @@ use crate::support::kms::{grant, grant_id, key, rotate, terms};
 use crate::support::node::Node;
 
 #[test]
-fn writes_of_secrets_change_nothing_about_access_and_bootstrap_does() {
+fn bootstrap_changes_access_but_secret_writes_do_not() {
     let empty = Node::empty();
     assert!(empty.state.grants_the_same_as(&empty.state.clone()));
     let mut node = Node::new();
@@ -20,7 +20,7 @@ fn writes_of_secrets_change_nothing_about_access_and_bootstrap_does() {
 
 /// A reloaded state cannot know whether access changed, so it assumes that it did.
 #[test]
-fn a_state_that_was_loaded_has_other_access_than_one_that_it_was_not_made_of() {
+fn reloaded_state_counts_as_access_change() {
     let node = Node::new();
     let loaded = rebuilt(node.state.records()).unwrap();
     assert_eq!(loaded, node.state);
@@ -28,7 +28,7 @@ fn a_state_that_was_loaded_has_other_access_than_one_that_it_was_not_made_of() {
 }
 
 #[test]
-fn changes_of_keys_aliases_and_grants_are_changes_of_access_and_steps_of_rewraps_are_none() {
+fn key_changes_affect_access_but_rewraps_do_not() {
     let mut node = Node::new();
     let id = node.create_key(1);
     let reader = terms(None, "a", None);

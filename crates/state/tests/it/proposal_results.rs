@@ -11,7 +11,7 @@ fn age_ms() -> u64 {
 }
 
 #[test]
-fn a_proposal_that_comes_twice_is_applied_once() {
+fn duplicate_proposal_is_applied_once() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     let put = node.proposal(Command::PutSecretValue(node.put_command("a", "2", "v2", "AWSCURRENT")));
@@ -24,7 +24,7 @@ fn a_proposal_that_comes_twice_is_applied_once() {
 }
 
 #[test]
-fn a_refusal_is_remembered_too() {
+fn rejections_are_retained() {
     let mut node = Node::new();
     let create = node.proposal(Command::CreateSecret(node.create_command("a", "1", Some("v"))));
     let early = Proposal { decided_at: 0, ..create };
@@ -36,7 +36,7 @@ fn a_refusal_is_remembered_too() {
 }
 
 #[test]
-fn a_retry_whose_first_result_is_too_old_is_refused() {
+fn retry_after_result_expiry_is_rejected() {
     let mut node = Node::new();
     let create = node.proposal(Command::CreateSecret(node.create_command("a", "1", Some("v"))));
     node.apply(create.clone()).unwrap();
@@ -57,7 +57,7 @@ fn a_retry_whose_first_result_is_too_old_is_refused() {
 }
 
 #[test]
-fn a_first_attempt_that_was_decided_too_early_is_refused_and_decided_again() {
+fn stale_first_attempt_must_be_decided_again() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.create("b", "1", Some("v")).unwrap();
@@ -74,7 +74,7 @@ fn a_first_attempt_that_was_decided_too_early_is_refused_and_decided_again() {
 }
 
 #[test]
-fn an_idle_cluster_accepts_the_next_command() {
+fn idle_cluster_accepts_next_command() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.pass(100 * age_ms());
@@ -83,7 +83,7 @@ fn an_idle_cluster_accepts_the_next_command() {
 }
 
 #[test]
-fn the_memory_is_bounded_by_count() {
+fn retained_results_are_bounded() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     let put = Command::PutSecretValue(node.put_command("a", "2", "v2", "AWSCURRENT"));
@@ -100,7 +100,7 @@ fn the_memory_is_bounded_by_count() {
 
 /// In an idle cluster, no later command evicts the results.
 #[test]
-fn results_end_by_a_command_and_no_retry_is_applied_afterwards() {
+fn forget_expires_results_and_blocks_retries() {
     let mut node = Node::at_newest_level();
     let create = node.proposal(Command::CreateSecret(node.create_command("a", "1", Some("v"))));
     node.apply(create.clone()).unwrap();
@@ -124,7 +124,7 @@ fn results_end_by_a_command_and_no_retry_is_applied_afterwards() {
 }
 
 #[test]
-fn one_command_ends_so_many_results() {
+fn forget_is_bounded_per_command() {
     let mut node = Node::at_newest_level();
     node.create("a", "1", Some("v")).unwrap();
     let put = Command::PutSecretValue(node.put_command("a", "2", "v2", "AWSCURRENT"));
@@ -139,7 +139,7 @@ fn one_command_ends_so_many_results() {
 }
 
 #[test]
-fn a_clock_that_jumps_ahead_keeps_log_time_there() {
+fn log_time_stays_ahead_after_clock_jump() {
     let mut node = Node::new();
     let start = node.now;
     node.pass(400 * 24 * 3_600_000);

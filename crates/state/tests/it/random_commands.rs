@@ -755,7 +755,7 @@ fn from_env<T: std::str::FromStr>(variable: &str) -> Option<T> {
 }
 
 #[test]
-fn random_commands_keep_every_promise() {
+fn random_commands_preserve_guarantees() {
     let cases = 100 * from_env::<u32>("CONCLAVE_TEST_SCALE").unwrap_or(1);
     let seed: u64 = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     let mut bytes = [0; 32];

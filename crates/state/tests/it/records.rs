@@ -79,7 +79,7 @@ fn example() -> Node {
 }
 
 #[test]
-fn a_state_is_rebuilt_from_its_records() {
+fn state_round_trips_through_records() {
     for state in [State::default(), Node::new().state, example().state] {
         assert_eq!(rebuilt(state.records()), Ok(state.clone()));
         assert_eq!(rebuilt(records_of(&state)), Ok(state));
@@ -87,7 +87,7 @@ fn a_state_is_rebuilt_from_its_records() {
 }
 
 #[test]
-fn a_rebuilt_state_goes_on_like_the_original() {
+fn rebuilt_state_behaves_like_original() {
     let mut original = example();
     let mut copy = Node { state: rebuilt(original.state.records()).unwrap(), ..original.clone() };
     for node in [&mut original, &mut copy] {
@@ -98,7 +98,7 @@ fn a_rebuilt_state_goes_on_like_the_original() {
 }
 
 #[test]
-fn a_record_that_another_one_needs_is_noticed_when_it_is_missing() {
+fn missing_required_record_is_detected() {
     let state = example().state;
     let all: Vec<_> = state.records().collect();
     let optional = [RecordKind::Proposal, RecordKind::AccessKey, RecordKind::Binding];
@@ -111,7 +111,7 @@ fn a_record_that_another_one_needs_is_noticed_when_it_is_missing() {
 }
 
 #[test]
-fn a_record_out_of_place_is_named() {
+fn misplaced_record_is_reported() {
     let all: Vec<_> = example().state.records().collect();
     for at in 1..all.len() {
         let mut swapped = all.clone();
@@ -128,7 +128,7 @@ fn a_record_out_of_place_is_named() {
 }
 
 #[test]
-fn a_record_that_contradicts_another_is_refused() {
+fn inconsistent_record_is_rejected() {
     let state = example().state;
     let uid = |name: &str| {
         let found = state.records().find_map(|(key, record)| match record {
@@ -157,7 +157,7 @@ fn a_record_that_contradicts_another_is_refused() {
 }
 
 #[test]
-fn changes_name_only_what_differs() {
+fn diff_contains_only_changed_records() {
     let mut node = example();
     let before = node.state.clone();
     assert_eq!(node.state.changes_since(&before).count(), 0);
@@ -176,7 +176,7 @@ fn changes_name_only_what_differs() {
 }
 
 #[test]
-fn a_version_that_made_room_is_removed_from_the_records() {
+fn evicted_version_record_is_removed() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     for version in 2..=limits::VERSIONS_PER_SECRET {
@@ -196,7 +196,7 @@ fn a_version_that_made_room_is_removed_from_the_records() {
 }
 
 #[test]
-fn changes_lead_from_any_state_to_any_other() {
+fn diff_works_between_any_two_states() {
     let mut later = example();
     later.pass(HOUR_MS);
     later.delete("a", DeleteMode::Force).unwrap();
@@ -212,7 +212,7 @@ fn changes_lead_from_any_state_to_any_other() {
 }
 
 #[test]
-fn a_state_that_was_put_together_holds_each_version_id_and_region_once() {
+fn rebuilt_state_interns_version_ids_and_regions() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.create("b", "1", Some("v")).unwrap();

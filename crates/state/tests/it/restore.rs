@@ -52,7 +52,7 @@ fn purge(node: &mut Node, days: u64) -> usize {
 }
 
 #[test]
-fn a_new_life_goes_on_behind_the_old_one_and_remembers_no_proposal() {
+fn new_epoch_continues_and_drops_proposal_results() {
     let mut node = Node::new();
     assert_eq!((node.state.epoch(), node.state.lineage(), node.state.is_held()), (1, None, false));
     node.run(Command::BeginHistory(BeginHistory { id: [1; 16] })).unwrap();
@@ -81,7 +81,7 @@ fn a_new_life_goes_on_behind_the_old_one_and_remembers_no_proposal() {
 }
 
 #[test]
-fn nothing_due_goes_and_no_rotation_begins_before_the_cluster_resumes() {
+fn purges_and_rotations_wait_for_resume() {
     let mut node = Node::new();
     let gone = node.create_key(2);
     for secret in ["a", "b"] {
@@ -173,7 +173,7 @@ fn set_policy(node: &mut Node, secret: &str, name: &str) {
 }
 
 #[test]
-fn what_has_ended_stays_ended_when_the_secrets_go_back() {
+fn restore_keeps_credentials_revoked() {
     let (saved, now) = saved_and_gone_on();
     let ended = now.state.ended_since(&saved);
     assert_eq!(ended, Ended { access_keys: 1, encryption_keys: 1, ..Ended::default() });
@@ -210,7 +210,7 @@ fn fail_to_rotate(node: &mut Node, secret: &str, version: &str) {
 }
 
 #[test]
-fn past_rotations_go_back_with_their_secrets() {
+fn rotation_history_is_restored_with_secrets() {
     let mut node = Node::at_newest_level();
     for secret in ["kept", "deleted"] {
         node.create(secret, "1", Some("old")).unwrap();
@@ -264,7 +264,7 @@ fn level_2_knows_only_the_parent_epoch() {
 }
 
 #[test]
-fn access_keys_can_be_shut_out_at_once() {
+fn restore_can_revoke_all_access_keys() {
     let (_, node) = saved_and_gone_on();
     let mut state = node.state.found(found(1)).unwrap();
     let kept = state.recovery_bindings(&[]);
@@ -276,7 +276,7 @@ fn access_keys_can_be_shut_out_at_once() {
 }
 
 #[test]
-fn another_cluster_gets_keys_of_its_own_and_touches_nothing() {
+fn clone_gets_own_keys_without_side_effects() {
     let (_, mut node) = saved_and_gone_on();
     let rotation = RotateSecret {
         target: node.secret("a").arn.clone(),

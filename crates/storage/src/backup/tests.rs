@@ -67,7 +67,7 @@ fn finish(backup: &[u8]) -> Result<BackupSum, BackupError> {
 }
 
 #[test]
-fn a_backup_and_its_keyfile_give_the_state_back() {
+fn backup_and_keyfile_restore_state() {
     for commands in [1, 1_500] {
         let cluster = Cluster::new(commands);
         let mut writer = cluster.writer();
@@ -89,7 +89,7 @@ fn both<'a>(increment: &'a [u8], full: &'a [u8]) -> Result<BackupReader<&'a [u8]
 }
 
 #[test]
-fn each_increment_and_the_full_backup_give_the_state_of_the_increment() {
+fn incremental_plus_full_backup_restores_state() {
     let mut cluster = Cluster::new(600);
     let (full, since) = (cluster.backup(), cluster.as_full());
     let barrier = cluster.opened(&full);
@@ -105,7 +105,7 @@ fn each_increment_and_the_full_backup_give_the_state_of_the_increment() {
 }
 
 #[test]
-fn an_increment_is_no_state_without_its_own_full_backup_whole() {
+fn incremental_backup_requires_its_full_backup() {
     let mut cluster = Cluster::new(100);
     let (full, since) = (cluster.backup(), cluster.as_full());
     let (increment, barrier) = (cluster.increment(&since, 20), cluster.opened(&full));
@@ -124,7 +124,7 @@ fn an_increment_is_no_state_without_its_own_full_backup_whole() {
 }
 
 #[test]
-fn a_search_ends_with_the_record_that_it_wants() {
+fn visit_stops_when_callback_breaks() {
     let cluster = Cluster::new(1_500);
     let backup = cluster.backup();
     let barrier = cluster.opened(&backup);
@@ -142,7 +142,7 @@ fn a_search_ends_with_the_record_that_it_wants() {
 }
 
 #[test]
-fn every_cut_and_every_changed_byte_is_refused_without_a_key() {
+fn corruption_is_detected_without_key() {
     let backup = Cluster::new(1).backup();
     finish(&backup).unwrap();
     for length in 0..backup.len() {
@@ -164,7 +164,7 @@ fn with_new_end(content: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_header_that_was_changed_by_a_forger_does_not_pass() {
+fn forged_header_is_rejected() {
     let cluster = Cluster::new(1);
     let backup = cluster.backup();
     let barrier = cluster.opened(&backup);
@@ -185,7 +185,7 @@ fn a_header_that_was_changed_by_a_forger_does_not_pass() {
 }
 
 #[test]
-fn chunks_of_another_backup_of_the_same_cluster_are_refused() {
+fn chunks_from_another_backup_are_rejected() {
     let cluster = Cluster::new(50);
     let (one, other) = (cluster.backup(), cluster.backup());
     let front = BackupReader::begin(&one[..]).unwrap().front().len();
@@ -196,7 +196,7 @@ fn chunks_of_another_backup_of_the_same_cluster_are_refused() {
 }
 
 #[test]
-fn a_term_that_begins_meanwhile_seals_nothing_of_the_backup() {
+fn backup_ignores_term_added_midway() {
     let mut cluster = Cluster::new(1_500);
     let mut writer = cluster.writer();
     let mut backup = writer.next().unwrap();
@@ -208,7 +208,7 @@ fn a_term_that_begins_meanwhile_seals_nothing_of_the_backup() {
 }
 
 #[test]
-fn a_backup_takes_a_keyring_that_has_its_terms_and_no_other() {
+fn rewrap_requires_keyring_with_all_terms() {
     let mut cluster = Cluster::new(50);
     let backup = cluster.backup();
     let rewrapped = |keyring: &Keyring| {
@@ -236,7 +236,7 @@ fn a_backup_takes_a_keyring_that_has_its_terms_and_no_other() {
 }
 
 #[test]
-fn a_file_that_was_not_written_to_its_end_shows_at_its_end() {
+fn trailer_reveals_incomplete_file() {
     let backup = Cluster::new(1).backup();
     let ends = |bytes: &[u8]| ends_like_a_backup(bytes.len() as u64, bytes.last_chunk().unwrap());
     assert!(ends(&backup));
@@ -246,7 +246,7 @@ fn a_file_that_was_not_written_to_its_end_shows_at_its_end() {
 }
 
 #[test]
-fn other_files_and_later_versions_are_named_as_such() {
+fn wrong_magic_and_newer_version_are_reported() {
     let backup = Cluster::new(1).backup();
     assert!(matches!(finish(b""), Err(BackupError::NoBackup)));
     assert!(matches!(finish(b"CKEYRING..."), Err(BackupError::NoBackup)));
@@ -261,7 +261,7 @@ fn other_files_and_later_versions_are_named_as_such() {
 }
 
 #[test]
-fn no_name_and_no_key_stands_in_a_backup() {
+fn backup_leaks_no_names_or_keys() {
     let cluster = Cluster::new(200);
     let backup = cluster.backup();
     let keyfile = fs::read(cluster.keyfile.path()).unwrap();

@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_panic_of_the_engine_is_an_error_that_says_what_it_said() {
+    fn engine_panic_becomes_error_with_message() {
         for parts in [1, 2] {
             let contained = contain::<()>("read a record", || match parts {
                 1 => panic!("a constant text"),

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replaced_file_has_the_new_bytes_and_leaves_nothing_beside_it() {
+    fn replace_file_leaves_no_temporary_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("marker");
         for bytes in [b"first".as_slice(), b"second one", b""] {
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_is_synced_to_its_depth_and_a_file_that_cannot_be_is_named() {
+    fn sync_tree_recurses_and_reports_errors() {
         let directory = tempfile::tempdir().unwrap();
         create_directory(&directory.path().join("a/b")).unwrap();
         fs::write(directory.path().join("a/b/c"), b"c").unwrap();

@@ -107,7 +107,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
         #[test]
-        fn the_newest_checkpoint_wins(
+        fn newest_checkpoint_wins(
             checkpoints in vec(btree_map(0..30_u64, any::<bool>(), 0..20), 1..8), pack_entries in 1..6_usize,
         ) {
             let mut packs = Vec::new();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn packs_of_one_checkpoint_that_overlap_are_refused() {
+    fn overlapping_packs_are_rejected() {
         let misplaced = |first| Err(Damage::Misplaced { checkpoint: 5, first: key(first) });
         assert_eq!(merged(vec![pack(5, &[1, 4]), pack(5, &[3])]), misplaced(3));
         assert_eq!(merged(vec![pack(5, &[1, 3]), pack(5, &[3])]), misplaced(3));
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_in_place_of_a_pack_is_reported() {
+    fn input_error_is_propagated() {
         let packs = [Ok(pack(5, &[1, 9])), Err(Damage::OtherPacks), Ok(pack(5, &[20]))];
         let mut taken = Vec::new();
         let damage = merge(packs.into_iter(), |key, _| {

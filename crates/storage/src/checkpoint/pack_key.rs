@@ -139,14 +139,14 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
         #[test]
-        fn keys_are_read_as_written_and_sorted_as_they_mean(one in pack_key(), other in pack_key()) {
+        fn key_encoding_round_trips_and_preserves_order(one in pack_key(), other in pack_key()) {
             prop_assert_eq!(PackKey::decode(&one.encode()), Some(one));
             prop_assert_eq!(one.encode().cmp(&other.encode()), one.cmp(&other));
             prop_assert!(one.encode().starts_with(&of_checkpoint(one.checkpoint)));
         }
 
         #[test]
-        fn every_key_is_of_one_range(key in pack_key(), base in 0..4_u64, more in prop_oneof![0..4_u64, Just(u64::MAX - 4)]) {
+        fn key_ranges_partition_the_keyspace(key in pack_key(), base in 0..4_u64, more in prop_oneof![0..4_u64, Just(u64::MAX - 4)]) {
             let checkpoint = base + more;
             let is_other = of_other_checkpoints(base, checkpoint).iter().any(|keys| holds(keys, &key.encode()));
             prop_assert_eq!(is_other, !(base..=checkpoint).contains(&key.checkpoint));
@@ -154,7 +154,7 @@ mod tests {
         }
 
         #[test]
-        fn the_digest_of_a_set_does_not_know_how_it_came_about(packs: Vec<(Vec<u8>, [u8; 16])>, others: Vec<[u8; 16]>) {
+        fn digest_is_order_independent(packs: Vec<(Vec<u8>, [u8; 16])>, others: Vec<[u8; 16]>) {
             let (mut set, mut reversed, mut part) = (PackSet::default(), PackSet::default(), PackSet::default());
             packs.iter().for_each(|(key, tag)| set.add(key, tag));
             others.iter().for_each(|tag| set.add(b"other", tag));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_of_a_pack_is_not_read_as_one() {
+    fn malformed_pack_key_is_rejected() {
         let first = RecordKey { kind: RecordKind::Version, id: 1, part: 2 };
         let key = PackKey { checkpoint: 3, first }.encode();
         assert!(PackKey::decode(&key).is_some());

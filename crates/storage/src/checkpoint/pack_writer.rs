@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn kinds_that_come_among_each_other_have_packs_of_their_own() {
+    fn interleaved_kinds_get_separate_packs() {
         let mut writer = writer();
         let (mut packs, mut expected) = (Vec::new(), Vec::new());
         let kinds = [RecordKind::Secret, RecordKind::Version];
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_a_kind_that_come_in_another_order_are_refused() {
+    fn out_of_order_records_are_rejected() {
         for (first, second) in [(2, 1), (2, 2)] {
             let mut writer = writer();
             writer.push(key(RecordKind::Secret, first), Some(&record(1))).unwrap();

@@ -13,32 +13,32 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_envelope_is_decoded_as_it_was_encoded(envelope in strategies::envelope()) {
+    fn envelope_round_trips(envelope in strategies::envelope()) {
         prop_assert_eq!(decode_envelope(&encode_envelope(&envelope)), Ok(envelope));
     }
 
     #[test]
-    fn every_proposal_is_decoded_as_it_was_encoded(proposal in strategies::proposal()) {
+    fn proposal_round_trips(proposal in strategies::proposal()) {
         prop_assert_eq!(decode_proposal(&encode_proposal(&proposal)), Ok(proposal));
     }
 
     #[test]
-    fn every_outcome_is_decoded_as_it_was_encoded(outcome in strategies::outcome()) {
+    fn outcome_round_trips(outcome in strategies::outcome()) {
         prop_assert_eq!(decode_outcome(&encode_outcome(&outcome)), Ok(outcome));
     }
 
     #[test]
-    fn every_record_is_decoded_as_it_was_encoded((key, record) in strategies::record()) {
+    fn record_round_trips((key, record) in strategies::record()) {
         prop_assert_eq!(decode_record(key, &encode_record(&record)), Ok(record));
     }
 
     #[test]
-    fn every_checkpoint_head_is_decoded_as_it_was_encoded(head in strategies::checkpoint_head()) {
+    fn checkpoint_head_round_trips(head in strategies::checkpoint_head()) {
         prop_assert_eq!(decode_head(encode_head(&head).into()), Ok(head));
     }
 
     #[test]
-    fn every_pack_is_decoded_as_it_was_encoded(
+    fn pack_round_trips(
         record in strategies::record(), numbers in prop::collection::btree_set(any::<(u64, u64)>(), 1..20),
         is_there in prop::collection::vec(any::<bool>(), 1..20),
     ) {
@@ -62,7 +62,7 @@ proptest! {
     }
 
     #[test]
-    fn a_record_is_decoded_under_no_other_key((key, record) in strategies::record(), other in strategies::record_key()) {
+    fn record_decodes_only_under_its_key((key, record) in strategies::record(), other in strategies::record_key()) {
         // A version record does not store its secret's ID. The encryption barrier binds the two instead.
         let fits = other == key || (other == RecordKey { id: other.id, ..key } && key.kind == RecordKind::Version);
         let decoded = decode_record(other, &encode_record(&record));
@@ -70,7 +70,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_from_anywhere_do_not_panic(bytes: Vec<u8>, key in strategies::record_key()) {
+    fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>, key in strategies::record_key()) {
         let _ = decode_envelope(&bytes);
         let _ = decode_proposal(&bytes);
         let _ = decode_outcome(&bytes);
@@ -80,7 +80,7 @@ proptest! {
     }
 
     #[test]
-    fn changed_bytes_are_refused_or_mean_exactly_what_they_say(
+    fn mutated_record_is_rejected_or_fully_decoded(
         (key, record) in strategies::record(), at: prop::sample::Index, byte: u8,
     ) {
         let mut bytes = encode_record(&record);
@@ -96,7 +96,7 @@ fn counters() -> RecordKey {
 }
 
 #[test]
-fn another_format_is_named() {
+fn unknown_format_is_reported() {
     let record = pb::Record { format: 2, kind: None };
     assert_eq!(decode_record(counters(), &record.encode_to_vec()), Err(DecodeError::UnknownFormat(2)));
     assert_eq!(decode_record(counters(), &[]), Err(DecodeError::NoFormat));
@@ -104,7 +104,7 @@ fn another_format_is_named() {
 }
 
 #[test]
-fn a_field_of_a_later_version_is_refused_at_every_depth() {
+fn unknown_fields_are_rejected_at_any_depth() {
     let mut bytes = encode_envelope(&golden::envelope());
     // Field 100 as a varint.
     let unknown = [0xa0, 0x06, 1];
@@ -117,7 +117,7 @@ fn a_field_of_a_later_version_is_refused_at_every_depth() {
 }
 
 #[test]
-fn a_message_of_two_kinds_is_refused() {
+fn duplicate_oneof_is_rejected() {
     let first = pb::Record { format: FORMAT, kind: Some(pb::record::Kind::Counters(pb::Counters::default())) };
     let second = pb::Record { format: 0, kind: Some(pb::record::Kind::Binding(pb::Binding::default())) };
     let both = [first.encode_to_vec(), second.encode_to_vec()].concat();
@@ -125,7 +125,7 @@ fn a_message_of_two_kinds_is_refused() {
 }
 
 #[test]
-fn parts_that_must_be_there_are_named() {
+fn missing_required_fields_are_reported() {
     let encode = |envelope: pb::Envelope| envelope.encode_to_vec();
     let valid: pb::Envelope = decode_versioned(encode_envelope(&golden::envelope()).into()).unwrap();
     let cases = [
@@ -142,7 +142,7 @@ fn parts_that_must_be_there_are_named() {
 }
 
 #[test]
-fn a_pack_that_is_empty_or_not_in_order_is_refused() {
+fn empty_or_unsorted_pack_is_rejected() {
     let pack = |ids: &[u64]| {
         let mut pack = begin_pack();
         ids.iter().for_each(|id| push_entry(&mut pack, RecordKey { id: *id, ..counters() }, None));
@@ -156,7 +156,7 @@ fn a_pack_that_is_empty_or_not_in_order_is_refused() {
 }
 
 #[test]
-fn a_head_that_contradicts_itself_is_refused() {
+fn inconsistent_head_is_rejected() {
     let head = golden::checkpoint_head();
     for wrong in [
         CheckpointHead { base: head.checkpoint + 1, ..head.clone() },
@@ -170,7 +170,7 @@ fn a_head_that_contradicts_itself_is_refused() {
 }
 
 #[test]
-fn kinds_have_the_numbers_that_are_written() {
+fn record_kind_numbers_round_trip() {
     for number in 0..=u8::MAX {
         assert_eq!(RecordKind::of_number(number).map_or(number, |kind| kind as u8), number);
     }

@@ -16,7 +16,7 @@ fn tenant() -> AccountId {
 }
 
 #[test]
-fn accounts_are_the_recorded_ones() {
+fn accounts_match_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/accounts.txt"));
     let new = NewAccount {
         name: "payments".into(),

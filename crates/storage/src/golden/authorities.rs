@@ -26,7 +26,7 @@ fn certificates() -> NodeCertificates {
 }
 
 #[test]
-fn authorities_and_certificates_are_the_recorded_ones() {
+fn authorities_and_certificates_match_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/authorities.txt"));
     let new = |role, number, by_former: Option<&str>| NewAuthority {
         role,

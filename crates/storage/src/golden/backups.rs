@@ -11,7 +11,7 @@ use super::{Golden, arn, at, envelope_of};
 use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_record};
 
 #[test]
-fn the_schedule_of_backups_is_the_recorded_one() {
+fn backup_schedule_matches_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/backup-schedule.txt"));
     let terms = BackupTerms {
         to: "s3://backup/prod".into(),

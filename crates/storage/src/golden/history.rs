@@ -13,7 +13,7 @@ use crate::codec::{decode_envelope, decode_outcome, decode_record, encode_envelo
 const ID: [u8; 16] = *b"golden-history-1";
 
 #[test]
-fn the_history_of_changes_is_the_recorded_one() {
+fn change_history_matches_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/history.txt"));
     for (name, command) in [
         ("begin-history", Command::BeginHistory(BeginHistory { id: ID })),

@@ -8,7 +8,7 @@ use super::{Golden, commands, envelope_of};
 use crate::codec::{decode_envelope, decode_record, encode_envelope, encode_record};
 
 #[test]
-fn levels_are_the_recorded_ones() {
+fn levels_match_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/levels.txt"));
     let Some((_, Command::Bootstrap(first))) = commands().into_iter().next() else { panic!("no bootstrap") };
     let set = |from, to, held| Command::SetLevel(SetLevel { from: Level(from), to: Level(to), held });

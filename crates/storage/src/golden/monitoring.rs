@@ -85,7 +85,7 @@ fn point() -> Point {
 }
 
 #[test]
-fn the_commands_of_monitoring_are_the_recorded_ones() {
+fn monitoring_commands_match_golden() {
     let (home, name) = (namespace, || Arc::from("name"));
     let state = NewAlarmState {
         value: AlarmState::Alarm,
@@ -140,7 +140,7 @@ fn the_commands_of_monitoring_are_the_recorded_ones() {
 }
 
 #[test]
-fn the_records_of_monitoring_are_the_recorded_ones() {
+fn monitoring_records_match_golden() {
     let (uid, home, name, account) = (UID, namespace, || Arc::from("name"), namespace().account);
     let status = AlarmStatus {
         value: AlarmState::Ok,

@@ -30,7 +30,7 @@ fn session() -> AccessKeyId {
 }
 
 #[test]
-fn the_commands_of_people_are_the_recorded_ones() {
+fn login_and_session_commands_match_golden() {
     let profile = |password| {
         Command::PutLoginProfile(PutLoginProfile { user: user(), user_changed_at: 4, decided_on: 5, password })
     };
@@ -59,7 +59,7 @@ fn the_commands_of_people_are_the_recorded_ones() {
 }
 
 #[test]
-fn the_records_of_people_are_the_recorded_ones() {
+fn login_and_session_records_match_golden() {
     let (uid, account) = (UID, account());
     let profile = LoginProfile {
         uid,

@@ -13,7 +13,7 @@ const SECOND: Lineage = Lineage(*b"golden-lineage-2");
 const A_LIFE: u64 = 1 << 40;
 
 #[test]
-fn foundings_are_the_recorded_ones() {
+fn epoch_records_match_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/founding.txt"));
     let envelope = envelope_of(Command::Resume(Resume { epoch: 2 }));
     golden.check("resume", &encode_envelope(&envelope));

@@ -98,7 +98,7 @@ pub(super) fn records() -> Vec<(&'static str, RecordKey, Record)> {
 }
 
 #[test]
-fn rotators_with_a_tls_mode_are_the_recorded_ones() {
+fn rotator_tls_modes_match_golden() {
     let golden = Golden::parse(include_str!("../../../../tests/golden/storage/rotator-tls-mode.txt"));
     for mode in TlsMode::ALL {
         let record = rotator(Some(mode));

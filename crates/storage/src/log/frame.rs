@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn records_survive_their_frames() {
+    fn records_round_trip() {
         for record in records() {
             let data = encoded(&record);
             let frame = decode(&data).unwrap().unwrap();
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_of_a_frame_is_refused() {
+    fn every_bit_flip_is_detected() {
         for record in records() {
             let good = encoded(&record);
             for bit in 0..good.len() * 8 {
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_frame_is_refused() {
+    fn truncated_frame_is_rejected() {
         for record in records() {
             let good = encoded(&record);
             for length in 1..good.len() {

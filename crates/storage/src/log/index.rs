@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_written_stays_in_the_cache() {
+    fn unwritten_entries_stay_cached() {
         let mut index = Index::new(0, 2 * FRAME);
         (0..5).for_each(|_| push(&mut index, 7));
         assert_eq!(index.collect(0..9, usize::MAX).1.len(), 5);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn place_of_a_truncated_entry_is_not_given_to_its_successor() {
+    fn replacement_entry_ignores_stale_location() {
         let mut index = Index::new(0, 0);
         push(&mut index, 1);
         index.truncate(0);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_and_cache_follow_both_ends() {
+    fn truncate_and_purge_update_size_and_cache() {
         let mut index = Index::new(3, 100 * FRAME);
         (0..6).for_each(|_| push(&mut index, 1));
         index.truncate(7);
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_stop_at_the_bytes_but_give_one_entry() {
+    fn bounded_read_returns_at_least_one_entry() {
         let mut index = Index::new(0, 100 * FRAME);
         (0..6).for_each(|_| push(&mut index, 1));
         for (max, count) in [(0, 1), (PAYLOAD, 1), (2 * PAYLOAD - 1, 1), (2 * PAYLOAD, 2), (usize::MAX, 6)] {

@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn every_torn_subset_of_a_batch_is_told_from_the_whole_one() {
+    fn every_torn_batch_is_detected() {
         let place = Place { segment: 1, sector: 0, batch: 9 };
         let whole = batch(place, &[5; 4 * DATA_BYTES]);
         for lost in 0..16_u32 {
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn torn_batch_with_another_behind_it_is_refused() {
+    fn torn_batch_before_another_is_rejected() {
         let place = Place { segment: 1, sector: 0, batch: 9 };
         let mut sectors = batch(place, &[5; 3 * DATA_BYTES]);
         sectors.extend(batch(Place { sector: 3, batch: 10, ..place }, &[6; 10]));

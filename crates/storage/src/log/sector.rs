@@ -131,7 +131,7 @@ mod tests {
     const PLACE: Place = Place { segment: 3, sector: 7, batch: 42 };
 
     #[test]
-    fn data_survives_the_sectors() {
+    fn data_round_trips_through_sectors() {
         for length in [1, 503, 504, 505, 1008, 5000] {
             let data: Vec<u8> = (0..=250).cycle().take(length).collect();
             let mut batch = Batch::default();
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn sector_of_another_place_is_damaged() {
+    fn misplaced_sector_counts_as_damaged() {
         let mut batch = Batch::default();
         batch.push(&[0; 600]);
         let sectors = batch.seal(PLACE).to_vec();

@@ -346,13 +346,13 @@ mod tests {
     }
 
     #[test]
-    fn header_survives_its_sector() {
+    fn header_round_trips() {
         assert_eq!(Header::decode(&header().encode(), 5), Ok(header()));
         assert!(matches!(Header::decode(&header().encode(), 6), Err(Problem::Corrupt(_))));
     }
 
     #[test]
-    fn another_format_version_is_named() {
+    fn unknown_format_version_is_reported() {
         let mut sector = header().encode();
         sector[8] = 7;
         assert!(matches!(Header::decode(&sector, 5), Err(Problem::Corrupt(_))), "a flipped bit is not a version");

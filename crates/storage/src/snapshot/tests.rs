@@ -52,7 +52,7 @@ fn unseal(barrier: &Barrier, chunks: &[Vec<u8>]) -> Vec<Kind> {
 }
 
 #[test]
-fn a_state_arrives_as_it_was_sent() {
+fn state_round_trips() {
     let barrier = barrier();
     for commands in [0, 1, 1_000] {
         let history = history(commands);
@@ -63,7 +63,7 @@ fn a_state_arrives_as_it_was_sent() {
 }
 
 #[test]
-fn no_chunk_is_larger_than_the_limit_and_all_but_the_last_are_full() {
+fn chunks_are_full_but_within_limit() {
     let chunks = send(&barrier(), &history(1_500));
     assert!(chunks.len() > 4, "{} chunks", chunks.len());
     for chunk in &chunks[1..chunks.len() - 2] {
@@ -72,7 +72,7 @@ fn no_chunk_is_larger_than_the_limit_and_all_but_the_last_are_full() {
 }
 
 #[test]
-fn chunks_are_made_as_they_are_asked_for() {
+fn lazy_chunks_ignore_later_writes() {
     let (barrier, mut history) = (barrier(), history(1_000));
     let mut chunks = barrier.clone().chunks(history.head(), history.state.clone());
     let sent = history.state.clone();
@@ -83,7 +83,7 @@ fn chunks_are_made_as_they_are_asked_for() {
 }
 
 #[test]
-fn dropped_swapped_and_repeated_chunks_are_refused() {
+fn dropped_swapped_and_repeated_chunks_are_rejected() {
     let barrier = barrier();
     let chunks = send(&barrier, &history(300));
     for at in 0..chunks.len() {
@@ -108,7 +108,7 @@ fn dropped_swapped_and_repeated_chunks_are_refused() {
 }
 
 #[test]
-fn a_chunk_that_claims_another_place_is_refused() {
+fn renumbered_chunk_is_rejected() {
     let barrier = barrier();
     let mut chunks = send(&barrier, &history(500));
     chunks.swap(1, 2);
@@ -120,7 +120,7 @@ fn a_chunk_that_claims_another_place_is_refused() {
 }
 
 #[test]
-fn chunks_of_two_snapshots_do_not_mix() {
+fn chunk_from_another_snapshot_is_rejected() {
     let (barrier, history) = (barrier(), history(500));
     let mut chunks = send(&barrier, &history);
     let other = send(&barrier, &history);
@@ -132,7 +132,7 @@ fn chunks_of_two_snapshots_do_not_mix() {
 }
 
 #[test]
-fn every_flipped_bit_of_a_small_snapshot_is_refused() {
+fn every_bit_flip_is_detected() {
     let barrier = barrier();
     let directory = tempfile::tempdir().unwrap();
     let mut receiver = SnapshotReceiver::new(directory.path(), barrier.clone()).unwrap();
@@ -148,7 +148,7 @@ fn every_flipped_bit_of_a_small_snapshot_is_refused() {
 }
 
 #[test]
-fn a_chunk_that_is_cut_short_is_refused() {
+fn truncated_chunk_is_rejected() {
     let barrier = barrier();
     let chunks = send(&barrier, &history(1));
     for length in 0..chunks[0].len() {
@@ -159,7 +159,7 @@ fn a_chunk_that_is_cut_short_is_refused() {
 }
 
 #[test]
-fn chunks_over_the_limit_and_of_later_versions_are_refused() {
+fn oversized_or_newer_chunks_are_rejected() {
     let barrier = barrier();
     let large = vec![VERSION; limits::SNAPSHOT_CHUNK_BYTES + 1];
     assert!(matches!(receive(&barrier, &[large]).unwrap_err(), SnapshotError::TooLarge(_)));
@@ -168,14 +168,14 @@ fn chunks_over_the_limit_and_of_later_versions_are_refused() {
 }
 
 #[test]
-fn snapshots_of_another_cluster_are_refused() {
+fn snapshot_of_another_cluster_is_rejected() {
     let other = Arc::new(Barrier::ephemeral(ClusterId([2; 16])));
     let refused = receive(&barrier(), &send(&other, &history(1))).unwrap_err();
     assert!(matches!(refused, SnapshotError::Open { chunk: 0, .. }), "{refused}");
 }
 
 #[test]
-fn a_state_of_a_level_that_is_not_known_is_refused_before_anything_else_is_read() {
+fn unsupported_level_is_reported_first() {
     let barrier = barrier();
     let mut frames = unseal(&barrier, &send(&barrier, &history(50)));
     let Kind::Header(header) = &mut frames[0] else { panic!("no header") };
@@ -195,7 +195,7 @@ fn a_state_of_a_level_that_is_not_known_is_refused_before_anything_else_is_read(
 }
 
 #[test]
-fn a_sender_that_lies_is_refused() {
+fn inconsistent_frames_are_rejected() {
     let barrier = barrier();
     let honest = unseal(&barrier, &send(&barrier, &history(50)));
     let [header, records, Kind::Trailer(trailer)] = &honest[..] else { panic!("{} frames", honest.len()) };
@@ -228,7 +228,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn chunks_from_anywhere_do_not_panic(chunks: Vec<Vec<u8>>, records: Vec<u8>) {
+    fn arbitrary_chunks_do_not_panic(chunks: Vec<Vec<u8>>, records: Vec<u8>) {
         let barrier = barrier();
         prop_assert!(receive(&barrier, &chunks).is_err());
         let header = unseal(&barrier, &send(&barrier, &history(0))).remove(0);
@@ -239,7 +239,7 @@ proptest! {
 }
 
 #[test]
-fn no_name_stands_in_a_chunk() {
+fn chunks_leak_no_names() {
     let chunks = send(&barrier(), &history(200)).concat();
     for canary in ["canary", "CANARY", "us-east-1"] {
         assert!(!chunks.windows(canary.len()).any(|window| window == canary.as_bytes()), "{canary}");

@@ -48,7 +48,7 @@ fn delete(invoked: u64, completed: u64, outcome: Outcome) -> Operation {
 use Outcome::{Done, Exists, NotCurrent, Unknown};
 
 #[test]
-fn histories_with_an_order_pass() {
+fn linearizable_histories_pass() {
     let known_good: [(&str, Vec<Operation>); 11] = [
         ("nothing", vec![]),
         ("one after the other", vec![create(0, 1, "a", Done), got(2, 3, "a"), put(4, 5, "b", Done), got(6, 7, "b")]),
@@ -92,7 +92,7 @@ fn histories_with_an_order_pass() {
 }
 
 #[test]
-fn histories_without_an_order_do_not() {
+fn non_linearizable_histories_fail() {
     let known_bad: [(&str, Vec<Operation>); 13] = [
         ("a stale read", vec![create(0, 1, "a", Done), put(2, 3, "b", Done), got(4, 5, "a")]),
         ("a lost write", vec![create(0, 1, "a", Done), absent(2, 3)]),
@@ -142,7 +142,7 @@ fn histories_without_an_order_do_not() {
 }
 
 #[test]
-fn a_refusal_that_is_not_about_the_secret_binds_nothing() {
+fn unrelated_rejection_has_no_effect() {
     let refused = Outcome::Refused("ServiceUnavailable".into());
     let history = [create(0, 1, "a", Done), put(2, 3, "b", refused.clone()), got(4, 5, "a")];
     assert_eq!(decide(&history), Verdict::Linearizable);
@@ -151,7 +151,7 @@ fn a_refusal_that_is_not_about_the_secret_binds_nothing() {
 }
 
 #[test]
-fn of_many_secrets_the_shortest_violation_is_shown_without_what_has_no_part_in_it() {
+fn shortest_violation_is_reported_and_shrunk() {
     let mut operations = Vec::new();
     for (key, stale_reads) in [("good", 0), ("short", 1), ("long", 9)] {
         let mut add = |operation: Operation| operations.push(Operation { key: key.into(), ..operation });
@@ -223,7 +223,7 @@ fn run(clients: usize, operations: usize) -> Vec<Operation> {
 }
 
 #[test]
-fn a_long_history_of_many_clients_is_decided() {
+fn long_concurrent_history_is_decided() {
     let history = run(24, 2_500);
     let unknown = history.iter().filter(|o| o.outcome == Unknown && o.request != Request::Get).count();
     assert!(unknown > 20, "{unknown}");
@@ -238,7 +238,7 @@ fn a_long_history_of_many_clients_is_decided() {
 }
 
 #[test]
-fn a_search_that_is_too_long_is_given_up() {
+fn exhausted_budget_is_undecided() {
     let history = run(24, 1_000);
     assert_eq!(Search::new(register::events(&history)).run(500), Verdict::Undecided);
 }
@@ -360,7 +360,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(4_000))]
 
     #[test]
-    fn the_search_finds_an_order_if_and_only_if_there_is_one(drawn in drawn()) {
+    fn search_agrees_with_brute_force(drawn in drawn()) {
         let operations = played(&drawn);
         let expected = if brute_force(&operations) { Verdict::Linearizable } else { Verdict::Violated };
         prop_assert_eq!(decide(&operations), expected);
@@ -373,7 +373,7 @@ proptest! {
 
 /// The property above is meaningful only if the generator produces both kinds of history.
 #[test]
-fn both_verdicts_are_drawn() {
+fn generator_produces_both_verdicts() {
     use proptest::strategy::ValueTree;
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let mut draw = || -> Result<bool, TestCaseError> {

@@ -55,7 +55,7 @@ async fn works(links: &Links, from: u64, to: u64) -> bool {
 }
 
 #[tokio::test]
-async fn a_cut_direction_holds_what_is_sent_and_heals_with_it() {
+async fn cut_buffers_data_until_healed() {
     let links = echoes().await;
     let mut socket = dial(&links, 1, 2).await;
     assert!(answers(&mut socket).await);
@@ -80,7 +80,7 @@ async fn a_cut_direction_holds_what_is_sent_and_heals_with_it() {
 }
 
 #[tokio::test]
-async fn one_way_is_one_way() {
+async fn cut_affects_only_one_direction() {
     // Use a server that the test reads from and writes to directly.
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let unused = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
@@ -104,7 +104,7 @@ async fn one_way_is_one_way() {
 }
 
 #[tokio::test]
-async fn a_connection_that_is_dialled_during_a_cut_does_not_come_about() {
+async fn connection_dialled_during_cut_fails() {
     let links = echoes().await;
     for (from, to) in [(1, 2), (2, 1)] {
         links.cut(from, to);
@@ -119,7 +119,7 @@ async fn a_connection_that_is_dialled_during_a_cut_does_not_come_about() {
 }
 
 #[tokio::test]
-async fn groups_speak_among_themselves_only() {
+async fn partition_separates_groups() {
     let links = echoes().await;
     let open_are = async |open: &[Direction]| {
         for (from, to) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
@@ -143,7 +143,7 @@ async fn groups_speak_among_themselves_only() {
 }
 
 #[tokio::test]
-async fn a_delay_lets_all_arrive_later_and_in_order() {
+async fn delay_preserves_data_and_order() {
     const DELAY: Duration = Duration::from_millis(100);
     const BYTES: usize = 1 << 20;
     let links = echoes().await;
@@ -164,7 +164,7 @@ async fn a_delay_lets_all_arrive_later_and_in_order() {
 }
 
 #[tokio::test]
-async fn a_refused_link_breaks_connections() {
+async fn refused_link_closes_connections() {
     let links = echoes().await;
     let (mut one, mut other) = (dial(&links, 1, 2).await, dial(&links, 2, 1).await);
     assert!(answers(&mut one).await && answers(&mut other).await);
@@ -177,6 +177,6 @@ async fn a_refused_link_breaks_connections() {
 
 #[tokio::test]
 #[should_panic(expected = "there is no link from 1 to 4")]
-async fn an_unknown_link_cannot_be_cut() {
+async fn cutting_unknown_link_panics() {
     echoes().await.cut(1, 4);
 }

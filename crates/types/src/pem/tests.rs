@@ -60,7 +60,7 @@ fn skipped_certificates_are_reported() {
 }
 
 #[test]
-fn damaged_certificates_are_rejected_with_their_line() {
+fn damaged_certificate_errors_give_line_number() {
     let one = block(CERTIFICATE, "a");
     let without_end = one.replace("-----END CERTIFICATE-----\n", "");
     for (file, error) in [
@@ -87,7 +87,7 @@ fn private_key_is_found_among_other_blocks() {
 }
 
 #[test]
-fn unusable_keys_are_named_and_not_quoted() {
+fn key_errors_never_quote_the_key() {
     let key = block("EC PRIVATE KEY", "k");
     for (file, cause) in [
         (block(CERTIFICATE, "a") + &block("ENCRYPTED PRIVATE KEY", "k"), "line 5 starts an encrypted private key"),
@@ -118,7 +118,7 @@ fn binary_formats_are_recognized() {
 }
 
 #[test]
-fn no_prefix_of_a_file_panics() {
+fn truncated_input_never_panics() {
     let file = utf16(&(block(CERTIFICATE, "a") + &block("PRIVATE KEY", "k")));
     for end in 0..file.len() {
         let _ = (certificates(&file[..end]), private_key(&file[..end]), skipped_certificates(&file[..end]));

@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_glibc_counts_by_its_numbers() {
+    fn glibc_versions_compare_numerically() {
         let headers = "required from libm.so.6:\n 0x06969189 0x00 11 GLIBC_2.29\nrequired from libc.so.6:\n \
                        0x09691a75 0x00 03 GLIBC_2.2.5\n 0x069691b4 0x00 02 GLIBC_2.34\n 0x0d696919 0x00 17 GLIBC_2.9\n";
         assert_eq!(newest_glibc(headers).unwrap(), "2.34");

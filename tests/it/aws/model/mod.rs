@@ -30,7 +30,7 @@ pub(crate) const fn key_operations() -> &'static [&'static str] {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_api_is_the_one_of_awss_model() {
+async fn secrets_api_matches_aws_model() {
     const TABLES: &Tables = &table::SECRETS_MANAGER;
     let cluster = Cluster::start(1).unwrap();
     let client = cluster.signed(cluster.ids().unwrap()[0]).unwrap();
@@ -48,7 +48,7 @@ async fn the_api_is_the_one_of_awss_model() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_api_of_keys_is_the_one_of_awss_model() {
+async fn kms_api_matches_aws_model() {
     const TABLES: &Tables = &keys_table::KMS;
     let cluster = Cluster::start(1).unwrap();
     let client = cluster.signed(cluster.ids().unwrap()[0]).unwrap().kms();

@@ -116,16 +116,16 @@ const OWN_WORDS: &str = "refused with another code and in words of its own";
 
 const MISSING: How = Here(r#"{"SecretId": "model/missing"}"#);
 const SCHEDULED: How = Here(r#"{"SecretId": "model/scheduled"}"#);
-const ON_A_REPLICA: How = Test("every_write_to_a_replica_is_refused");
+const ON_A_REPLICA: How = Test("replica_rejects_every_write");
 const NO_PARAMETER: How = Not("nothing in this request is wrong that is not a ValidationException");
-const CANNOT_ENCRYPT: How = Test("a_secret_goes_by_the_state_of_its_key");
+const CANNOT_ENCRYPT: How = Test("secret_access_follows_key_state");
 const NOT_DECRYPTED: How = Not("writes compare digests and decrypt nothing");
 const NO_POLICY: How = Not("no member of the request is a policy");
 
 /// Modeled errors: operation or `*`, error, and how it is tested. An entry for a specific operation takes precedence
 /// over `*`.
 const ERRORS: &[(&str, &str, How)] = &[
-    ("*", "InternalServiceError", Test("every_error_of_the_service_keeps_its_code_and_spelling")),
+    ("*", "InternalServiceError", Test("service_errors_keep_code_and_spelling")),
     ("*", "ResourceNotFoundException", MISSING),
     ("*", "InvalidRequestException", SCHEDULED),
     ("*", "InvalidParameterException", NO_PARAMETER),
@@ -140,19 +140,19 @@ const ERRORS: &[(&str, &str, How)] = &[
     ("BatchGetSecretValue", "InvalidParameterException", Here("{}")),
     ("BatchGetSecretValue", "InvalidRequestException", Here(r#"{"SecretIdList": ["a", "a"]}"#)),
     ("BatchGetSecretValue", "ResourceNotFoundException", Not("of one secret: it is in the answer's Errors")),
-    ("BatchGetSecretValue", "DecryptionFailure", Test("a_secret_goes_by_the_state_of_its_key")),
+    ("BatchGetSecretValue", "DecryptionFailure", Test("secret_access_follows_key_state")),
     ("CreateSecret", "InvalidParameterException", Here(TWO_VALUES)),
     ("CreateSecret", "InvalidRequestException", Here(r#"{"Name": "model/scheduled"}"#)),
     ("CreateSecret", "ResourceExistsException", Here(r#"{"Name": "model/kept"}"#)),
     ("CreateSecret", "ResourceNotFoundException", Not("a key that is not there is a wrong parameter")),
-    ("CreateSecret", "LimitExceededException", Test("a_value_has_so_many_bytes_whatever_its_characters")),
+    ("CreateSecret", "LimitExceededException", Test("value_size_is_limited_in_bytes")),
     ("ReplicateSecretToRegions", "InvalidParameterException", Here(OWN_REGION)),
     ("RemoveRegionsFromReplication", "InvalidParameterException", ON_A_REPLICA),
     ("StopReplicationToReplica", "InvalidParameterException", Here(r#"{"SecretId": "model/replicated"}"#)),
     ("AssociateCrossAccountReplica", "InvalidParameterException", ON_A_REPLICA),
     ("DisassociateCrossAccountReplica", "InvalidParameterException", ON_A_REPLICA),
     ("RotateSecret", "InvalidParameterException", Here(r#"{"ClientRequestToken": null}"#)),
-    ("CancelRotateSecret", "InvalidParameterException", Test("a_replica_is_rotated_by_its_primary_and_by_nobody_else")),
+    ("CancelRotateSecret", "InvalidParameterException", Test("replica_rotates_only_through_primary")),
     ("RestoreSecret", "InvalidParameterException", ON_A_REPLICA),
     ("UntagResource", "InvalidParameterException", ON_A_REPLICA),
     ("DeleteSecret", "InvalidParameterException", Here(r#"{"RecoveryWindowInDays": 6}"#)),
@@ -160,7 +160,7 @@ const ERRORS: &[(&str, &str, How)] = &[
     ("GetRandomPassword", "InvalidParameterException", Here(r#"{"PasswordLength": 3}"#)),
     ("GetRandomPassword", "InvalidRequestException", Here(NO_CHARACTERS)),
     ("DeleteResourcePolicy", "InvalidParameterException", Here(POLICY_OF_ANOTHER_NAME)),
-    ("GetSecretValue", "DecryptionFailure", Test("a_secret_goes_by_the_state_of_its_key")),
+    ("GetSecretValue", "DecryptionFailure", Test("secret_access_follows_key_state")),
     ("ListSecrets", "InvalidParameterException", Here(r#"{"Filters": [{"Key": "name"}]}"#)),
     ("ListSecrets", "InvalidRequestException", Not("no state that a listing depends on")),
     (
@@ -172,7 +172,7 @@ const ERRORS: &[(&str, &str, How)] = &[
     ("PutResourcePolicy", "MalformedPolicyDocumentException", Here(NO_POLICY_AT_ALL)),
     ("PutResourcePolicy", "PublicPolicyException", Here(OPEN_POLICY)),
     ("PutSecretValue", "InvalidParameterException", Here(TWO_VALUES_OF_KEPT)),
-    ("PutSecretValue", "LimitExceededException", Test("the_label_quota_holds_and_labels_can_still_move_at_it")),
+    ("PutSecretValue", "LimitExceededException", Test("labels_can_move_at_quota")),
     ("RestoreSecret", "InvalidRequestException", Not("no state of a secret is in the way of its restoration")),
     ("TagResource", "InvalidParameterException", Here(r#"{"SecretId": "model/kept", "Tags": [{"Key": "aws:a"}]}"#)),
     ("ValidateResourcePolicy", "MalformedPolicyDocumentException", Here(NO_POLICY_AT_ALL)),
@@ -187,18 +187,14 @@ const ERRORS: &[(&str, &str, How)] = &[
         Not("no state of a secret is in the way of a look at a policy"),
     ),
     ("UpdateSecret", "InvalidParameterException", Here(TWO_VALUES_OF_KEPT)),
-    ("UpdateSecret", "LimitExceededException", Test("an_update_keeps_to_the_quotas_and_changes_nothing_past_them")),
+    ("UpdateSecret", "LimitExceededException", Test("update_over_quota_changes_nothing")),
     (
         "UpdateSecretVersionStage",
         "InvalidParameterException",
         Here(r#"{"SecretId": "model/kept", "VersionStage": "x"}"#),
     ),
     ("UpdateSecretVersionStage", "InvalidRequestException", Here(MOVE_OF_SCHEDULED)),
-    (
-        "UpdateSecretVersionStage",
-        "LimitExceededException",
-        Test("the_label_quota_holds_and_labels_can_still_move_at_it"),
-    ),
+    ("UpdateSecretVersionStage", "LimitExceededException", Test("labels_can_move_at_quota")),
 ];
 
 /// Adds a replica in the primary's own region.

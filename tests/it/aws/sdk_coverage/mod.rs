@@ -39,14 +39,14 @@ fn javascript_drives_the_whole_api() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn awss_sdk_for_rust_drives_the_whole_api() {
+fn rust_sdk_drives_the_whole_api() {
     let cluster = Cluster::start(1).unwrap();
     tell(&mut RustSdk::start(&cluster).unwrap());
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn awss_caching_library_keeps_and_renews_a_secret() {
+fn awss_caching_library_caches_and_refreshes() {
     let cluster = Cluster::start(1).unwrap();
     let mut client = Boto3::start(&cluster).unwrap();
     let mut call = |operation, body| client.call(operation, HOME, &body).unwrap();

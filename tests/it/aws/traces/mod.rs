@@ -20,7 +20,7 @@ use crate::support::frontends::{Front, Refused};
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn recorded_traces_are_repeated_on_both_fronts() {
+async fn recorded_traces_replay_on_both_apis() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     let mut sides = [
@@ -38,7 +38,7 @@ async fn recorded_traces_are_repeated_on_both_fronts() {
 }
 
 #[test]
-fn every_line_of_the_checklist_has_its_trace_or_its_test() {
+fn every_checklist_item_is_covered() {
     for (number, (line, traces)) in (1..).zip(checklist::CHECKLIST) {
         assert_eq!(*line, number, "the checklist has its nineteen lines in order");
         assert!(!traces.is_empty(), "nothing is said of line {line}");

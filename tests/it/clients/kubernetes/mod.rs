@@ -67,7 +67,7 @@ impl Site<'_> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pods_get_in_as_the_guide_says_and_stay_out_once_their_service_account_is_deleted() {
+async fn pods_authenticate_until_service_account_is_deleted() {
     let programs = tool("kubernetes").unwrap();
     let (west, east) = (ApiServer::start(&programs), ApiServer::start(&programs));
     let cluster = Cluster::start(1).unwrap();

@@ -40,7 +40,7 @@ const PROGRESS: u64 = 25;
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn every_secret_is_one_copy_while_nodes_die_pause_and_are_cut_off() {
+async fn secrets_are_linearizable_under_faults() {
     let (first, runs) = (settings::seed(), scaled(RUNS));
     let mut clusters: Option<(Cluster, Option<Links>)> = None;
     for seed in first..first.saturating_add(runs) {

@@ -117,7 +117,7 @@ fn in_memory(pid: u32, patterns: &[&[u8]]) -> Option<Vec<bool>> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_sealed_cluster_serves_nothing_keeps_no_key_and_opens_again() {
+async fn sealed_cluster_serves_nothing_until_unsealed() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
@@ -224,7 +224,7 @@ async fn a_sealed_cluster_serves_nothing_keeps_no_key_and_opens_again() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn neither_a_node_nor_a_command_leaves_a_core() {
+async fn core_dumps_are_disabled() {
     let cluster = Cluster::start(1).unwrap();
     let leaves_none = |pid: u32| {
         let limits = fs::read_to_string(format!("/proc/{pid}/limits"))?;
@@ -273,7 +273,7 @@ impl Reader {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn barrier_and_root_rotate_while_leaders_die_and_everything_stays_readable() {
+async fn key_rotation_survives_leader_crashes() {
     let cluster = Cluster::start_with(3, &bulk::SHORT_LOG).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();

@@ -26,7 +26,7 @@ fn transfers_to(cluster: &Cluster, to: u64) -> usize {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_a_provider_is_unsealed_by_its_peers() {
+async fn peers_unseal_a_node_without_provider() {
     let cluster = Cluster::start(3).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
@@ -51,7 +51,7 @@ async fn a_node_without_a_provider_is_unsealed_by_its_peers() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_peer_unseal_a_node_waits_sealed_and_says_so() {
+async fn node_stays_sealed_without_peer_unseal() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     hide_keyfile(&cluster, 3);
@@ -84,7 +84,7 @@ async fn without_peer_unseal_a_node_waits_sealed_and_says_so() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_removed_is_given_nothing() {
+async fn removed_node_receives_no_keys() {
     let cluster = Cluster::start(3).unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     cluster.settled().await.unwrap();

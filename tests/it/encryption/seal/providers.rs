@@ -57,7 +57,7 @@ fn texts(list: &Value) -> Vec<String> {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_keyfile_opens_a_cluster_by_itself_and_only_while_it_is_private() {
+fn keyfile_auto_unseals_only_while_private() {
     let (mut cluster, _) = ByHand::init(&["--provider", "keyfile"], "");
     cluster.issue(&[]);
     let ids = cluster.ids();
@@ -81,7 +81,7 @@ fn a_keyfile_opens_a_cluster_by_itself_and_only_while_it_is_private() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_passphrase_opens_a_cluster_and_another_one_takes_its_place() {
+fn passphrase_unseals_and_can_be_replaced() {
     let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
     let unseal = |cluster: &ByHand, _: &Value| {
         cluster.unseal("--with-passphrase", PASSPHRASE).success().unwrap();
@@ -161,7 +161,7 @@ fn mistyped(share: &str) -> String {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn three_shares_of_five_open_a_cluster_and_wrong_ones_are_named() {
+fn shares_unseal_and_bad_ones_are_identified() {
     let arguments = ["--provider", "shamir", "--shares", "5", "--threshold", "3"];
     let unseal = |cluster: &ByHand, made: &Value| {
         let shares = texts(&made["shares"]);
@@ -226,7 +226,7 @@ fn rekey(cluster: &ByHand, with: &str, first_line: &str, typed: std::ops::Range<
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn new_shares_take_the_place_of_a_passphrase_once_they_were_typed_in() {
+fn confirmed_shares_replace_a_passphrase() {
     let arguments = [&["--provider", "passphrase"][..], &MEMORY].concat();
     let unseal = |cluster: &ByHand, _: &Value| {
         cluster.unseal("--with-passphrase", PASSPHRASE).success().unwrap();
@@ -259,7 +259,7 @@ fn new_shares_take_the_place_of_a_passphrase_once_they_were_typed_in() {
 /// A migration adds the new provider and removes the old one, without downtime.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_live_cluster_goes_from_one_provider_to_the_next_and_back() {
+async fn live_cluster_migrates_between_providers() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     let ids = cluster.ids().unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();

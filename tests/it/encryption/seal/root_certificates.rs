@@ -31,7 +31,7 @@ async fn is_root(channel: Channel) -> bool {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_certificate_that_was_unbound_is_no_root_of_a_sealed_node_and_its_successor_is() {
+async fn sealed_node_tracks_root_certificate_changes() {
     let cluster = Cluster::start_with(3, &[("CONCLAVE_KEYS_PEER_UNSEAL", "false")]).unwrap();
     cluster.conclave(["secret", "create", NAME]).stdin(VALUE).run().unwrap().success().unwrap();
     let leader = cluster.leader(None).await.unwrap();

@@ -22,7 +22,7 @@ fn pack(program: &Path, date: &str, out: &Path) {
 /// `.cargo/config.toml` requests partial RELRO from rustc and the rest from the linker.
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn the_programs_table_of_addresses_is_read_only() {
+fn binary_has_full_relro() {
     let provision = Provision::from_environment().unwrap();
     let readelf = Program::new("/usr/bin/readelf", Path::new("/")).args(["--program-headers", "--dynamic"]);
     let headers = readelf.args([provision.binary()]).run().unwrap().success().unwrap();
@@ -31,7 +31,7 @@ fn the_programs_table_of_addresses_is_read_only() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn equal_programs_make_equal_packages() {
+fn packages_are_reproducible() {
     let folder = tempfile::tempdir().unwrap();
     let sums = |name: &str| {
         let out = folder.path().join(name);
@@ -46,7 +46,7 @@ fn equal_programs_make_equal_packages() {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[test]
-fn a_clean_debian_takes_the_package_and_keeps_the_data_without_it() {
+fn package_installs_and_removal_keeps_data() {
     let debian = tool("debian").unwrap();
     // Copy to the same file system as the original, which allows device nodes.
     let folder = tempfile::tempdir_in(debian.parent().unwrap()).unwrap();

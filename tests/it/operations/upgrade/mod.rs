@@ -158,13 +158,13 @@ async fn revert_to(cluster: &Cluster, new: Release<'_>, level: u32) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rolling_upgrade_and_rollback_from_the_first_level() {
+async fn upgrade_and_rollback_from_first_level() {
     upgrade_and_roll_back(Level::FIRST.0).await;
 }
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rolling_upgrade_and_rollback_from_the_previous_level() {
+async fn upgrade_and_rollback_from_previous_level() {
     upgrade_and_roll_back(Level::NEWEST.0 - 1).await;
 }
 
@@ -224,7 +224,7 @@ async fn upgrade_and_roll_back(level: u32) {
 
 #[cfg_attr(not(feature = "clusters"), ignore = "needs `cargo xtask test`")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_previous_release_is_upgraded_and_put_back_while_clients_go_on() {
+async fn the_previous_release_upgrades_and_rolls_back() {
     let previous = PathBuf::from(std::env::var_os(PREVIOUS).unwrap());
     let provision = Provision::from_environment().unwrap();
     let old = Release { binary: &previous, settings: &[] };

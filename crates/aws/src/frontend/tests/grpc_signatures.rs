@@ -33,7 +33,7 @@ async fn refusal(head: Parts, body: &[u8]) -> ErrorCode {
 }
 
 #[tokio::test]
-async fn a_signed_call_takes_its_signature_along() {
+async fn signed_call_forwards_its_signature() {
     let call = call();
     let (signature, body) = carried(call.signed("us-east-1", "conclave"), &call.body).await;
     let signature = signature.unwrap().0.unwrap();
@@ -48,7 +48,7 @@ async fn a_signed_call_takes_its_signature_along() {
 }
 
 #[tokio::test]
-async fn a_signature_covers_the_call_and_is_for_calls_only() {
+async fn signature_covers_call_and_is_grpc_scoped() {
     let call = call();
     let body = &call.body;
     for service in ["secretsmanager", "kms"] {

@@ -104,7 +104,7 @@ fn action(action: &str, more: &str) -> String {
 }
 
 #[tokio::test]
-async fn answers_are_awss_to_the_byte() {
+async fn responses_match_aws_byte_for_byte() {
     let form = action("CreateUser", "&UserName=anna&Tags.member.1.Key=team&Tags.member.1.Value=a%26b");
     let (status, text) = body(Script::new(), draft(&form)).await;
     assert_eq!(status, StatusCode::OK);
@@ -148,7 +148,7 @@ async fn answers_are_awss_to_the_byte() {
 }
 
 #[tokio::test]
-async fn sts_answers_in_json_to_who_accepts_it_and_iam_never() {
+async fn only_sts_responds_in_json_on_request() {
     let ask = async |script: Script, form: &str, service: &str, accept: &'static str| {
         let mut request = signed_for(&draft(form), "us-east-1", service);
         request.headers_mut().insert("accept", accept.parse().unwrap());
@@ -174,7 +174,7 @@ async fn sts_answers_in_json_to_who_accepts_it_and_iam_never() {
 }
 
 #[tokio::test]
-async fn refusals_are_awss_to_the_byte() {
+async fn errors_match_aws_byte_for_byte() {
     let form = action("DeleteUser", "&UserName=anna");
     let refusal = |kind: &str, code: &str, message: &str| {
         format!(
@@ -205,7 +205,7 @@ async fn refusals_are_awss_to_the_byte() {
 }
 
 #[tokio::test]
-async fn authentication_fails_in_the_words_of_the_query_services() {
+async fn authentication_errors_use_query_codes() {
     let form = action("DeleteUser", "&UserName=anna");
     let expect = |text: &str, code: &str| assert!(text.contains(&format!("<Code>{code}</Code>")), "{text}");
 
@@ -234,7 +234,7 @@ async fn authentication_fails_in_the_words_of_the_query_services() {
 }
 
 #[tokio::test]
-async fn a_service_of_no_region_is_asked_in_the_first_one_of_aws() {
+async fn global_service_accepts_us_east_1_signature() {
     let form = action("DeleteUser", "&UserName=anna");
     let served = |region: &str| Script { regions: vec![Region::parse(region).unwrap()], ..Script::new() };
     let abroad = Script { asked_in: "eu-central-1", ..served("eu-central-1") };
@@ -247,7 +247,7 @@ async fn a_service_of_no_region_is_asked_in_the_first_one_of_aws() {
 }
 
 #[tokio::test]
-async fn what_is_no_form_is_told_to_those_who_prove_who_they_are() {
+async fn malformed_form_is_reported_after_authentication() {
     let broken = action("DeleteUser", "&UserName=a&UserName=b");
     let refusing = Script { refuses: Action::DeleteUser, ..Script::new() };
     let (status, text) = body(refusing.clone(), draft(&broken)).await;
@@ -272,7 +272,7 @@ async fn what_is_no_form_is_told_to_those_who_prove_who_they_are() {
 }
 
 #[tokio::test]
-async fn a_query_is_as_good_as_a_body() {
+async fn form_in_query_string_is_accepted() {
     let mut draft = draft("");
     draft.method = "GET";
     draft.headers.truncate(1);
@@ -281,7 +281,7 @@ async fn a_query_is_as_good_as_a_body() {
 }
 
 #[tokio::test]
-async fn too_much_of_anything_is_refused_in_xml() {
+async fn exceeded_limits_are_reported_in_xml() {
     let refusing = Script { refuses: Action::CreateUser, ..Script::new() };
     let members: String = (1..=10_000).map(|n| format!("&Tags.member.{n}.Key=k")).collect();
     let (status, text) = body(refusing, draft(&action("CreateUser", &members))).await;

@@ -44,7 +44,7 @@ fn signed_for(draft: &Draft, service: &str) -> Request {
 }
 
 #[tokio::test]
-async fn a_request_to_kms_is_signed_for_kms_and_answered_as_kms_does() {
+async fn kms_requests_and_responses_match_aws() {
     let body = r#"{"KeyId":"alias/app","Plaintext":"aHVudGVyMg==","EncryptionContext":{"b":"","a":"1"},
         "GrantTokens":["t"],"EncryptionAlgorithm":null,"DryRun":false}"#;
     let got = send(Script::new(), signed_for(&draft("Encrypt", body), "kms")).await;
@@ -61,7 +61,7 @@ async fn a_request_to_kms_is_signed_for_kms_and_answered_as_kms_does() {
 }
 
 #[tokio::test]
-async fn neither_service_takes_a_signature_for_the_other() {
+async fn signature_for_other_service_is_rejected() {
     for (draft, signed, wanted) in [
         (draft("GenerateRandom", r#"{"NumberOfBytes":2}"#), "secretsmanager", "kms"),
         (Draft::usual(), "kms", "secretsmanager"),
@@ -74,7 +74,7 @@ async fn neither_service_takes_a_signature_for_the_other() {
 }
 
 #[tokio::test]
-async fn kms_spells_every_message_with_a_small_letter_and_has_its_own_name_for_faults() {
+async fn kms_errors_use_kms_spelling_and_names() {
     for code in ErrorCode::ALL {
         let script = Script::failing(ApiError::new(*code, "what was wrong"));
         let disable = format!(r#"{{"KeyId":"{KEY_ARN}"}}"#);

@@ -296,7 +296,7 @@ fn signed(draft: &Draft) -> Request {
 }
 
 #[tokio::test]
-async fn a_body_that_is_not_small_is_decoded_only_for_whoever_has_signed_it() {
+async fn large_body_is_decoded_only_after_authentication() {
     let body = |tags: usize| format!(r#"{{"Name":"prod/db","Tags":[{}]}}"#, vec!["{}"; tags].join(","));
     let malformed = "[".repeat(2 * limits::SMALL_BODY_BYTES);
     for (body, knows_key, decoded) in [
@@ -317,7 +317,7 @@ async fn a_body_that_is_not_small_is_decoded_only_for_whoever_has_signed_it() {
 }
 
 #[tokio::test]
-async fn requests_that_come_to_no_operation_are_recorded_with_what_they_name() {
+async fn early_rejections_are_audited() {
     let script = Script::new();
     send(script.clone(), signed(&operation("Nothing", "{}"))).await;
     let mut unsigned = operation("GetSecretValue", "{}");
@@ -333,7 +333,7 @@ async fn requests_that_come_to_no_operation_are_recorded_with_what_they_name() {
 }
 
 #[tokio::test]
-async fn every_operation_is_answered() {
+async fn every_operation_gets_a_response() {
     let cases = [
         ("CreateSecret", r#"{"Name":"prod/db"}"#, format!(r#"{{"ARN":"{ARN}","Name":"prod/db"}}"#)),
         (
@@ -394,7 +394,7 @@ async fn every_operation_is_answered() {
 }
 
 #[tokio::test]
-async fn an_answer_says_of_which_state_it_is_and_how_old_that_may_be() {
+async fn response_has_applied_index_and_age() {
     let fresh = send(Script::new(), signed(&Draft::usual())).await;
     assert_eq!(fresh.headers[APPLIED_INDEX_HEADER], "7");
     assert!(!fresh.headers.contains_key(AGE_HEADER));
@@ -409,7 +409,7 @@ async fn an_answer_says_of_which_state_it_is_and_how_old_that_may_be() {
 }
 
 #[tokio::test]
-async fn nobody_on_the_way_can_ask_for_a_weaker_read() {
+async fn unsigned_consistency_header_is_rejected() {
     let mut added = signed(&Draft::usual());
     added.headers_mut().insert(CONSISTENCY_HEADER, "stale".parse().unwrap());
     let got = send(Script::new(), added).await;
@@ -430,7 +430,7 @@ async fn nobody_on_the_way_can_ask_for_a_weaker_read() {
 }
 
 #[tokio::test]
-async fn every_error_of_the_service_keeps_its_code_and_spelling() {
+async fn service_errors_keep_code_and_spelling() {
     for code in ErrorCode::ALL {
         let got = send(Script::failing(ApiError::new(*code, "what was wrong")), signed(&Draft::usual())).await;
         assert_eq!(got.error(), (code.aws_name(), "what was wrong".to_owned()));
@@ -507,7 +507,7 @@ async fn bad_requests_have_clear_errors() {
 }
 
 #[tokio::test]
-async fn an_unknown_key_is_told_so_whatever_its_body_says() {
+async fn unknown_key_is_reported_before_body_errors() {
     for body in [r#"{"SecretId": "prod/db"}"#, "{"] {
         let got = send(Script { knows_key: false, ..Script::new() }, signed(&operation("GetSecretValue", body))).await;
         let message = "The security token included in the request is invalid.".to_owned();
@@ -516,7 +516,7 @@ async fn an_unknown_key_is_told_so_whatever_its_body_says() {
 }
 
 #[tokio::test]
-async fn a_node_without_room_says_so_before_it_reads_the_body() {
+async fn memory_exhaustion_is_reported_before_reading_body() {
     let script = Script::new();
     let intake = script.intake.clone();
     let mut all = Vec::new();
@@ -534,7 +534,7 @@ async fn a_node_without_room_says_so_before_it_reads_the_body() {
 }
 
 #[tokio::test]
-async fn an_address_that_brings_too_many_nameless_requests_is_throttled() {
+async fn repeated_anonymous_requests_are_throttled() {
     let script = Script { nameless_is_throttled: true, ..Script::new() };
     let mut request = signed(&Draft::usual());
     request.headers_mut().remove("authorization");
@@ -544,7 +544,7 @@ async fn an_address_that_brings_too_many_nameless_requests_is_throttled() {
 }
 
 #[tokio::test]
-async fn other_regions_and_services_are_refused() {
+async fn wrong_region_or_service_is_rejected() {
     let draft = Draft::usual();
     for (region, service, text) in
         [("us-west-9", "secretsmanager", "valid region"), ("us-east-1", "sts", "correct service")]
@@ -558,7 +558,7 @@ async fn other_regions_and_services_are_refused() {
 }
 
 #[tokio::test]
-async fn an_http2_request_without_a_host_header_is_answered() {
+async fn http2_request_needs_no_host_header() {
     let (mut head, body) = signed(&Draft::usual()).into_parts();
     head.headers.remove(HOST);
     head.uri = "https://localhost:7400/".parse().unwrap();
@@ -567,7 +567,7 @@ async fn an_http2_request_without_a_host_header_is_answered() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_does_not_send_its_body_is_answered() {
+async fn stalled_body_times_out() {
     let (head, _) = signed(&Draft::usual()).into_parts();
     let begun = stream::iter([Ok::<_, io::Error>(Bytes::from_static(b"{"))]);
     let body = Body::from_stream(begun.chain(stream::pending()));

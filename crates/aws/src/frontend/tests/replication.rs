@@ -51,7 +51,7 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
 }
 
 #[tokio::test]
-async fn every_member_of_an_operation_on_regions_arrives_and_comes_back() {
+async fn replication_fields_round_trip() {
     let cases = [
         (
             "ReplicateSecretToRegions",
@@ -73,7 +73,7 @@ async fn every_member_of_an_operation_on_regions_arrives_and_comes_back() {
 }
 
 #[tokio::test]
-async fn a_region_of_another_type_is_refused() {
+async fn region_of_wrong_type_is_rejected() {
     for (name, body) in [
         ("ReplicateSecretToRegions", r#"{"SecretId":"prod/db","AddReplicaRegions":["eu-west-1"]}"#),
         ("ReplicateSecretToRegions", r#"{"SecretId":"prod/db","AddReplicaRegions":[null]}"#),
@@ -95,7 +95,7 @@ async fn a_region_of_another_type_is_refused() {
 }
 
 #[test]
-fn every_member_of_an_operation_on_other_accounts_arrives() {
+fn cross_account_fields_are_decoded() {
     let body = format!(
         r#"{{"SecretId":"s","CrossAccountReplicaARN":"{OTHER_ACCOUNT}","ReplicaRestriction":"r","ReplicationRoleARN":"a"}}"#
     );
@@ -113,7 +113,7 @@ fn every_member_of_an_operation_on_other_accounts_arrives() {
 }
 
 #[test]
-fn a_description_shows_the_regions_of_a_replicated_secret_only() {
+fn describe_shows_regions_only_if_replicated() {
     let body = |described: SecretDescription| String::from_utf8(json::write(&described).unwrap().to_vec()).unwrap();
     let primary_region = Some(Region::parse("us-east-1").unwrap());
     let shown = body(SecretDescription { primary_region, replication_status: statuses(), ..description() });

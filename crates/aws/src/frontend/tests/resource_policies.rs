@@ -38,7 +38,7 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
 }
 
 #[tokio::test]
-async fn every_operation_on_policies_is_answered() {
+async fn every_policy_operation_gets_a_response() {
     let changed = format!(r#"{{"ARN":"{ARN}","Name":"prod/db","PolicyName":"default"}}"#);
     let cases = [
         (
@@ -73,7 +73,7 @@ async fn every_operation_on_policies_is_answered() {
 }
 
 #[tokio::test]
-async fn refusals_of_policies_are_written_to_the_byte_as_aws_writes_them() {
+async fn policy_errors_match_aws_byte_for_byte() {
     let put = || {
         signed(&operation(
             "PutResourcePolicy",

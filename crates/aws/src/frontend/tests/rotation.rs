@@ -33,7 +33,7 @@ pub(super) fn scripted(input: &dyn Any) -> Option<Box<dyn Output>> {
 }
 
 #[tokio::test]
-async fn every_member_of_an_operation_on_rotation_arrives_and_comes_back() {
+async fn rotation_fields_round_trip() {
     let token = "t".repeat(32);
     let rotate = format!(
         r#"{{"SecretId":"prod/db","ClientRequestToken":"{token}","RotationLambdaARN":"{FUNCTION}",
@@ -50,7 +50,7 @@ async fn every_member_of_an_operation_on_rotation_arrives_and_comes_back() {
 }
 
 #[test]
-fn a_description_shows_what_there_is_of_a_rotation() {
+fn describe_includes_rotation_fields() {
     let at = Timestamp::from_millis(1_727_222_399_000);
     let rules = RotationRulesDescription {
         automatically_after_days: 7,

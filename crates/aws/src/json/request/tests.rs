@@ -25,7 +25,7 @@ fn exposed(value: Option<&Plaintext>) -> &[u8] {
 }
 
 #[test]
-fn every_member_of_a_request_is_read() {
+fn every_field_is_decoded() {
     let input = create(
         r#"{"Name":"prod/db","ClientRequestToken":"6c155336","Description":"d","KmsKeyId":"k",
             "SecretString":"{\"u\":\"\u00e9\ud83d\ude00\/\"}","SecretBinary":"Zm9vdGVzdA==",
@@ -71,7 +71,7 @@ fn every_member_of_a_request_is_read() {
 }
 
 #[test]
-fn every_member_of_the_operations_on_versions_tags_and_passwords_is_read() {
+fn version_tag_and_password_fields_are_decoded() {
     let body = br#"{"SecretId":"a","ClientRequestToken":"b","Description":"","KmsKeyId":"","SecretString":"v",
                     "SecretBinary":"dg==","Type":"x"}"#;
     let input = decode::<UpdateSecretInput>(body).unwrap();
@@ -106,7 +106,7 @@ fn every_member_of_the_operations_on_versions_tags_and_passwords_is_read() {
 }
 
 #[test]
-fn unknown_members_are_skipped_and_null_is_absence() {
+fn unknown_fields_and_nulls_are_ignored() {
     let input = create(r#" {"Type":{"a":[1,{"b":null}]},"Type":2, "Name":null,"Tags":null,"SecretString":null} "#);
     assert!(input.name.is_none() && input.tags.is_none() && input.secret_string.is_none());
     assert!(decode::<ListSecretsInput>(b"{}").is_ok());
@@ -116,7 +116,7 @@ fn unknown_members_are_skipped_and_null_is_absence() {
 }
 
 #[test]
-fn whole_numbers_come_in_every_notation() {
+fn integers_are_accepted_in_every_notation() {
     let days = |number: &str| {
         let body = format!(r#"{{"RecoveryWindowInDays":{number}}}"#);
         decode::<DeleteSecretInput>(body.as_bytes()).map(|input| input.recovery_window_in_days.unwrap())
@@ -131,7 +131,7 @@ fn whole_numbers_come_in_every_notation() {
 }
 
 #[test]
-fn bad_bodies_have_clear_errors_that_echo_nothing() {
+fn errors_are_clear_and_never_echo_input() {
     let deep = format!(r#"{{"x":{}{}}}"#, "[".repeat(limits::JSON_DEPTH), "]".repeat(limits::JSON_DEPTH));
     let very_deep = format!(r#"{{"x":{}"#, "[{\"x\":".repeat(100_000));
     let not_utf8 = b"{\"Name\":\"canary\xff\"}";
@@ -181,7 +181,7 @@ fn bad_bodies_have_clear_errors_that_echo_nothing() {
 }
 
 #[test]
-fn lists_are_bounded_before_anything_is_made_of_them() {
+fn lists_are_bounded_before_decoding() {
     let tags = |count: usize| format!(r#"{{"Tags":[{}]}}"#, vec!["{}"; count].join(","));
     assert_eq!(create(&tags(limits::REQUEST_ENTRIES)).tags.unwrap().len(), limits::REQUEST_ENTRIES);
     for body in [tags(limits::REQUEST_ENTRIES + 2), format!(r#"{{"x":{}}}"#, tags(300_000))] {
@@ -193,14 +193,14 @@ fn lists_are_bounded_before_anything_is_made_of_them() {
 }
 
 #[test]
-fn the_deepest_legal_nesting_is_read() {
+fn maximum_nesting_is_accepted() {
     let inside = limits::JSON_DEPTH - 1;
     create(&format!(r#"{{"x":{}{}}}"#, "[".repeat(inside), "]".repeat(inside)));
     create(&format!(r#"{{"x":"{}\"{{"}}"#, "[".repeat(1000)));
 }
 
 #[test]
-fn requests_about_policies_are_read_member_by_member() {
+fn policy_fields_are_decoded() {
     let body = br#"{"SecretId":"s","ResourcePolicy":"{}","PolicyName":"default","BlockPublicPolicy":true}"#;
     let put = decode::<PutResourcePolicyInput>(body).unwrap();
     assert_eq!((put.secret_id.as_deref(), put.resource_policy.as_deref()), (Some("s"), Some("{}")));
@@ -223,7 +223,7 @@ fn requests_about_policies_are_read_member_by_member() {
 
 proptest! {
     #[test]
-    fn no_body_panics(body in prop::collection::vec(any::<u8>(), 0..64), at in 0_usize..80, byte in any::<u8>()) {
+    fn random_body_never_panics(body in prop::collection::vec(any::<u8>(), 0..64), at in 0_usize..80, byte in any::<u8>()) {
         let _ = decode::<CreateSecretInput>(&body);
         let mut usual = br#"{"Name":"a\u00e9","SecretString":"\ud83d\ude00","SecretBinary":"dg==","Tags":[{"Key":"k"}]}"#.to_vec();
         let at = at % usual.len();

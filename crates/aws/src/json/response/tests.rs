@@ -63,7 +63,7 @@ fn description() -> SecretDescription {
 }
 
 #[test]
-fn answers_are_written_as_aws_writes_them() {
+fn responses_match_aws() {
     let (arn, name) = (SecretArn::from_stored(ARN), name());
     let mut created = CreateSecretOutput {
         arn: arn.clone(),
@@ -103,7 +103,7 @@ fn answers_are_written_as_aws_writes_them() {
 }
 
 #[test]
-fn answers_about_versions_tags_and_passwords_are_written_as_aws_writes_them() {
+fn version_tag_and_password_responses_match_aws() {
     let (arn, name) = (SecretArn::from_stored(ARN), name());
     let mut updated = UpdateSecretOutput { arn: arn.clone(), name: name.clone(), version_id: Some(version()) };
     assert_eq!(text(&updated), r#"{"ARN":"<arn>","Name":"prod/db","VersionId":"<version>"}"#);
@@ -135,7 +135,7 @@ fn answers_about_versions_tags_and_passwords_are_written_as_aws_writes_them() {
 }
 
 #[test]
-fn a_batch_has_both_lists_even_when_they_are_empty() {
+fn batch_includes_empty_lists() {
     let mut batch = BatchGetSecretValueOutput { secret_values: vec![], errors: vec![], next_token: None };
     assert_eq!(text(&batch), r#"{"SecretValues":[],"Errors":[]}"#);
     for value in [SecretValue::String(Plaintext::copy_from(b"a")), SecretValue::Binary(Plaintext::copy_from(b"a"))] {
@@ -157,7 +157,7 @@ fn a_batch_has_both_lists_even_when_they_are_empty() {
 }
 
 #[test]
-fn descriptions_leave_out_what_is_not_there() {
+fn descriptions_omit_absent_fields() {
     let bare = r#"{"ARN":"<arn>","CreatedDate":1727176691.83,"LastChangedDate":1727176691.83,"Name":"prod/db"}"#;
     assert_eq!(text(&description()), bare);
 
@@ -187,7 +187,7 @@ fn descriptions_leave_out_what_is_not_there() {
 }
 
 #[test]
-fn a_string_that_is_not_utf8_is_a_fault_of_the_server() {
+fn non_utf8_string_is_internal_error() {
     let output = GetSecretValueOutput {
         arn: SecretArn::from_stored(ARN),
         name: name(),
@@ -200,7 +200,7 @@ fn a_string_that_is_not_utf8_is_a_fault_of_the_server() {
 }
 
 #[test]
-fn answers_about_policies_are_written_as_aws_writes_them() {
+fn policy_responses_match_aws() {
     let (arn, name) = (SecretArn::from_stored(ARN), SecretName::parse("prod/db").unwrap());
     let put = ResourcePolicyOutput { arn: arn.clone(), name: name.clone() };
     assert_eq!(text(&put), r#"{"ARN":"<arn>","Name":"prod/db","PolicyName":"default"}"#);
@@ -228,7 +228,7 @@ fn answers_about_policies_are_written_as_aws_writes_them() {
 }
 
 #[test]
-fn blobs_are_base64_dates_are_seconds_and_what_is_not_there_is_left_out() {
+fn blobs_dates_and_absent_fields_match_aws() {
     let decrypted = DecryptOutput {
         key_id: "arn".to_owned(),
         plaintext: Plaintext::copy_from(b"hunter2"),
@@ -266,7 +266,7 @@ fn blobs_are_base64_dates_are_seconds_and_what_is_not_there_is_left_out() {
 }
 
 #[test]
-fn a_constraint_that_is_empty_is_not_one_that_is_absent() {
+fn empty_constraint_differs_from_absent() {
     let constraints =
         GrantConstraints { encryption_context_subset: None, encryption_context_equals: Some(BTreeMap::new()) };
     let grant = GrantListEntry {

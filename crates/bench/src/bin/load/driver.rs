@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_secret_has_as_many_turns_as_the_others() {
+    fn stride_visits_every_secret_equally() {
         for secrets in [1, 7, 1_000, 10_000] {
             let order = Order::new(secrets);
             for round in 1..=2 {
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn every_secret_is_drawn_about_as_often_as_the_others() {
+    fn random_order_is_roughly_uniform() {
         let order = Order::drawn(10, 3);
         let mut counts = [0; 10];
         (0..10_000).for_each(|_| counts[order.take(usize::MAX).unwrap()] += 1);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_no_requests() {
+    fn errors_do_not_count_as_requests() {
         let mut seen = Seen { latencies: (1..=200).map(Duration::from_millis).collect(), ..Seen::default() };
         (0..300).for_each(|number| seen.fail(format!("error {number}")));
         let used = Usage { servers: 0.5, generator: 0.25, machine: 2.0, written: Some(20_000) };

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_put_is_counted() {
+    fn encoded_fields_are_counted() {
         let mut message = Vec::new();
         put_field(&mut message, 1, b"header");
         put_field(&mut message, 2, &[7; 300]);

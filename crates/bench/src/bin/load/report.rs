@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_median_is_in_the_middle() {
+    fn median_handles_odd_even_and_empty() {
         assert_eq!(median([].into_iter()), None);
         assert_eq!(median([3.0].into_iter()), Some(3.0));
         assert_eq!(median([9.0, 1.0, 4.0].into_iter()), Some(4.0));

@@ -396,7 +396,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_read_with_their_units() {
+    fn sizes_parse_with_suffixes() {
         assert_eq!([size("1k"), size("100k"), size("1M"), size("7")], [Ok(1_000), Ok(100_000), Ok(1_000_000), Ok(7)]);
         for wrong in ["", "k", "0", "0k", "1G", "-1k", "6M", "99999999999999999999k", "18446744073709551615M"] {
             assert!(size(wrong).is_err(), "{wrong}");
@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_of_a_directory_are_those_of_its_files() {
+    fn disk_usage_includes_nested_files() {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir(directory.path().join("deeper")).unwrap();
         let before = bytes_under(directory.path()).unwrap();

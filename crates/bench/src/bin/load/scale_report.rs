@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lookup_may_cost_a_little_more_with_many_secrets() {
+    fn lookup_target_applies_up_to_size_limit() {
         let sizes = [size(LOOKUPS_BAR_SECRETS, 50.0, 1), size(1_000, 100.0, 1), size(1_000_000, 25.0, 1)];
         let costs: Vec<_> = lookup_costs(&sizes).collect();
         let arn = Operation::GetByArn;
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bars_are_about_the_most_and_the_fewest_secrets() {
+    fn targets_compare_largest_and_smallest_size() {
         let sizes = [size(3_000, 60.0, 3), size(1_000, 100.0, 9), size(2_000, 1.0, 9)];
         assert_eq!(gets_ratios(&sizes), vec![(Front::Grpc.name(), 0.6)]);
         assert_eq!(start_ratio(&sizes), Some(1.5));

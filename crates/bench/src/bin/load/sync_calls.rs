@@ -70,7 +70,7 @@ fn calls(summary: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn calls_are_read_from_the_table() {
+    fn parses_strace_summary() {
         let summary = "\
 % time     seconds  usecs/call     calls    errors syscall
 ------ ----------- ----------- --------- --------- ----------------

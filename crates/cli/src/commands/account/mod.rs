@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_stands_for_the_only_account_that_has_it() {
+    fn unique_name_resolves_to_account_id() {
         let account = |account_id: &str, name: &str, status: &str| Account {
             account_id: account_id.to_owned(),
             name: name.to_owned(),

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_age_has_a_unit() {
+    fn duration_requires_a_unit() {
         let seconds = |text| age(text).map(|age| age.as_secs()).ok();
         assert_eq!(["45s", "30m", "12h", "7d"].map(seconds), [Some(45), Some(1_800), Some(43_200), Some(604_800)]);
         assert_eq!(["", "7", "d", "-1d", "1.5h", "1ä"].map(seconds), [None; 6]);

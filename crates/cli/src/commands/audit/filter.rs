@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn caller_is_found_by_every_name_that_is_shown() {
+    fn caller_matches_every_displayed_name() {
         let account = "123456789012";
         let user = json!({"type": "IAMUser", "userName": "anna", "arn": "arn:aws:iam::123456789012:user/team/anna"});
         let role = json!({"arn": "arn:aws:iam::123456789012:role/apps/ci", "userName": "ci"});

@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_lines_that_the_cluster_has_signed_are_anchors() {
+    fn anchors_require_valid_cluster_signature() {
         let barrier = Barrier::ephemeral(ClusterId([7; 16]));
         let hash = "ab".repeat(32);
         let signed = |text: &str| {
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_input_fails_and_a_known_gap_has_its_own_status() {
+    fn exit_status_distinguishes_failures_from_gaps() {
         let chain = |node, anchors, what: Option<&str>| {
             let fault = what.map(|what| TrailFault { sequence: 10, after_ms: 1, what: what.to_owned() });
             TrailChain { node, first: 1, last: 9, anchors, fault }

@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn each_certificate_has_a_line_with_its_end_and_who_renews_it() {
+    fn listing_shows_expiry_and_renewal() {
         let waits = AuthorityStatus {
             authority: "node".to_owned(),
             number: 2,
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_ends_soon_is_a_failure_if_nothing_renews_it() {
+    fn expiring_unrenewed_certificate_fails_check() {
         let is_forgotten = |ends, renews| is_forgotten(&certificate(ends, renews), at(100 * DAY_MS));
         assert_eq!([113, 115].map(|ends| is_forgotten(ends, None)), [true, false]);
         assert_eq!([98, 100, 110].map(|renews| is_forgotten(113, Some(renews))), [true, false, false]);

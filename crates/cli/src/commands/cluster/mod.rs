@@ -371,7 +371,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_person_is_asked_before_an_id_is_used_up_or_one_node_is_left() {
+    fn risky_removal_requires_confirmation() {
         assert!(question(8, false, 3).unwrap().contains("its id can never be used again"));
         assert_eq!(question(2, true, 2).as_deref(), Some(ONE_IS_LEFT));
         assert_eq!(question(2, true, 3), None);
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_finds_no_quorum_names_the_nodes_that_are_away() {
+    fn no_quorum_error_names_unavailable_nodes() {
         let node = |id, facts| NodeStatus { id, address: format!("n{id}:7401"), facts };
         let open = |id| node(id, Some(facts(false)));
         let why = no_quorum(&[open(1), node(2, None), node(3, Some(facts(true)))], &[1]).unwrap();
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sealed_node_is_shown_as_sealed() {
+    fn status_shows_sealed_node() {
         let mut line = Vec::new();
         status_line(&mut line, &NodeStatus { id: 3, address: "n:7401".to_owned(), facts: Some(facts(true)) }).unwrap();
         let line = String::from_utf8(line).unwrap();

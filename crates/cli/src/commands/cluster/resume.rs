@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_told_to_the_minute() {
+    fn formats_time_to_the_minute() {
         assert_eq!(moment(1_798_077_600_000), "2026-12-24T02:00Z");
         assert_eq!(moment(u64::MAX), "-");
     }

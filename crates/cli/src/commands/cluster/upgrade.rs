@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_are_shown_by_their_releases_and_the_next_one_is_named() {
+    fn status_groups_releases_and_names_next() {
         let nodes = vec![node(1, "0.10", 2, 4), node(2, "0.10", 2, 4), node(3, "0.9", 1, 3)];
         let mixed = UpgradeStatus { level: 3, held: false, rises_in: None, nodes };
         let expected = "level 3. Nodes 1 and 2 run 0.10 (levels 2-4), node 3 runs 0.9 (levels 1-3). Next: node 3\n";
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rise_that_comes_or_is_held_is_told() {
+    fn status_reports_pending_or_held_level() {
         let rises_in = Some(Duration::from_secs(3_601));
         let upgraded = UpgradeStatus { level: 3, held: false, rises_in, nodes: vec![node(1, "0.10", 2, 4)] };
         assert_eq!(said(&upgraded), "level 3. Node 1 runs 0.10 (levels 2-4). Level 4 comes within 2 h\n");

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn every_shell_has_a_script_that_asks_this_program() {
+    fn every_shell_script_invokes_conclave() {
         for shell in Shell::value_variants() {
             let script = script(*shell).unwrap();
             assert!(script.contains(VARIABLE) && script.contains(PROGRAM), "{shell}: {script}");
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_completed_and_options_only_behind_a_dash() {
+    fn options_complete_only_after_dash() {
         assert_eq!(offers("zsh", "conclave secret ran"), ["random-password"]);
         assert_eq!(offers("bash", "conclave dev restart-n"), ["restart-node"]);
         assert!(offers("bash", "conclave secret ").contains(&"get".to_owned()));

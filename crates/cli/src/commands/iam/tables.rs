@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_have_headings_and_single_things_have_lines() {
+    fn renders_lists_and_single_objects() {
         let users = json!({ "Users": [{ "Arn": "arn:a", "UserName": "anna" }, { "UserName": "b", "Path": "/" }] });
         assert_eq!(written(&users), "USER NAME  ARN    PATH\nanna       arn:a\nb                 /\n");
         assert_eq!(written(&json!({ "PolicyNames": ["read"] })), "POLICY NAMES\nread\n");

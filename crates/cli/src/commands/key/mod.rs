@@ -580,7 +580,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plaintext_among_the_arguments_is_refused_with_the_reason() {
+    fn plaintext_argument_is_rejected() {
         for arguments in [&["encrypt", "k", "hunter2"][..], &["encrypt", "k", "--value", "hunter2"]] {
             let Some(KeyCommand::Encrypt { from_file, refused, .. }) = parsed(arguments) else { panic!() };
             let refused = value::read(&ValueArgs { from_file, binary: true, trim: false, refused }).unwrap_err();
@@ -589,7 +589,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_belong_together_is_refused() {
+    fn invalid_option_combinations_are_rejected() {
         for arguments in [
             &["generate-data-key", "k", "--key-spec", "AES_128", "--number-of-bytes", "7"][..],
             &["grant", "create", "k", "--grantee-principal", "p"],
@@ -606,7 +606,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ciphertext_is_bounded_base64_with_or_without_line_ends() {
+    fn ciphertext_input_is_bounded_base64() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("blob");
         let read = |text: &str| {

@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn renamed_and_unreadable_backups_may_have_the_key() {
+    fn renamed_and_unreadable_backups_may_contain_key() {
         const NEWER: &str = "conclave-7f0c1c9e-e1-i99.backup";
         let listed = |name: &str, log_index, error: Option<&str>| {
             let error = error.map(str::to_owned);

@@ -246,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn profiles_name_what_login_asks_for_and_nothing_else() {
+    fn profiles_accept_only_login_options() {
         let config: Config = toml::from_str(
             "[profile.prod]\nrole_arn = \"arn:aws:iam::123456789012:role/admin\"\n\
              mfa_serial = \"arn:aws:iam::123456789012:mfa/anna\"\nduration_seconds = 3600\n[profile.dev]\n",
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_does_not_move_to_another_cluster_unasked() {
+    fn environment_cannot_reassign_saved_name() {
         let variables = [("CONCLAVE_ENDPOINTS", "dev:1"), ("CONCLAVE_CA", "ca"), ("CONCLAVE_CERT", "cert")];
         let home = crate::connection::tests::Home::new(&variables);
         home.with(|environment| {

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_authority_stays_the_same_until_the_cluster_has_taken_it() {
+    fn pending_ca_is_reused_until_installed() {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         let authorities = Authorities::find(None, Some(&operator.client_ca())).unwrap();
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_told_of_an_authority_that_nobody_vouches_for_and_forget_it() {
+    fn standalone_server_ca_is_trusted_then_removed() {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         let authorities = Authorities::find(Some(operator.0.clone()), None).unwrap();
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_is_compared_with_the_ca_of_the_cluster() {
+    fn reconcile_compares_with_cluster_ca() {
         let temp = tempfile::tempdir().unwrap();
         let authorities = Authorities::find(Some(operator(temp.path()).0), None).unwrap();
         let role = AuthorityRole::Node;

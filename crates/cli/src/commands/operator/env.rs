@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_leads_to_the_nodes_that_are_left_wherever_it_lies() {
+    fn env_is_relocatable_and_lists_remaining_nodes() {
         let temp = tempfile::Builder::new().prefix("an operator's ").tempdir().unwrap();
         let operator = operator(temp.path());
         for id in 1..=3 {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn values_survive_a_shell() {
+    fn values_are_shell_quoted() {
         assert_eq!(quoted("https://127.0.0.1:7400"), "https://127.0.0.1:7400");
         assert_eq!(quoted("a b"), "'a b'");
         assert_eq!(quoted("it's"), "'it'\\''s'");

@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_are_shown_once_and_no_keyfile_is_written() {
+    fn shamir_returns_shares_and_writes_no_keyfile() {
         let temp = tempfile::tempdir().unwrap();
         let dir = OperatorDir(temp.path().join("operator"));
         let provider = InitProvider::Shamir { shares: 5, threshold: 3 };
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_cannot_be_made_leaves_nothing_behind() {
+    fn failed_init_leaves_no_files() {
         let temp = tempfile::tempdir().unwrap();
         let dir = OperatorDir(temp.path().join("operator"));
         for was_there in [false, true] {
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_with_files_is_left_alone() {
+    fn init_refuses_non_empty_directory() {
         let temp = tempfile::tempdir().unwrap();
         let dir = OperatorDir(temp.path().join("operator"));
         let first = init(&dir, options()).unwrap();
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn drawn_credentials_have_the_form_of_awss() {
+    fn generated_credentials_match_aws_format() {
         let drawn = Credentials::draw();
         assert_eq!(drawn.access_key_id.as_str().len(), 20);
         assert!(drawn.access_key_id.as_str().starts_with("AKIA"));

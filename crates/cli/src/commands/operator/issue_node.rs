@@ -482,7 +482,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_id_is_given_once() {
+    fn node_id_is_issued_once() {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
@@ -493,7 +493,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_removed_id_is_neither_given_nor_certified_again() {
+    fn removed_id_cannot_be_issued_or_reissued() {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         issue_node(&operator, &temp.path().join("a"), &options(2, "/d")).unwrap();
@@ -518,7 +518,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_id_whose_node_could_not_be_made_is_free_again() {
+    fn failed_issue_releases_node_id() {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         let keyfile = std::fs::read(operator.keyfile()).unwrap();
@@ -533,7 +533,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn new_certificates_come_alone() {
+    fn reissue_writes_only_certificates() {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         let reissue = |out: &str, hosts: &[&str]| {
@@ -557,7 +557,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_first_node_is_issued_once_and_the_way_on_is_named() {
+    fn second_first_node_fails_with_advice() {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         let first = |id| NodeOptions { first: true, ..options(id, "/d") };
@@ -570,7 +570,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_token_goes_into_the_configuration_and_its_pin_does_not() {
+    fn config_includes_token_but_not_pin() {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         let token = Token {
@@ -594,7 +594,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn data_and_keyfile_lie_apart() {
+    fn keyfile_is_outside_data_directory() {
         let temp = tempfile::tempdir().unwrap();
         let operator = operator(temp.path());
         let issued = issue_node(&operator, &temp.path().join("a"), &options(2, "/var/lib/conclave/data")).unwrap();

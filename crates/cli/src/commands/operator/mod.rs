@@ -323,7 +323,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_in_a_region_is_named_and_a_name_of_ones_own_is_taken() {
+    fn region_typos_rejected_and_custom_names_accepted() {
         for (name, meant) in [
             ("eu-centrl1", "eu-central-1"),
             ("eu-centrl-1", "eu-central-1"),

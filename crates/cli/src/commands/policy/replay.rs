@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recorded_call_is_decided_by_the_new_policy() {
+    fn replay_evaluates_new_policy() {
         let on = |resource: &str| format!(r#""Action":"secretsmanager:GetSecretValue","Resource":"{resource}""#);
         assert_eq!(decided(&on("*"), "Allow"), Some((true, true)));
         assert_eq!(decided(&on("arn:aws:secretsmanager:*:*:secret:test/*"), "Allow"), Some((true, false)));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_of_the_trail_is_decided_by_the_permission_that_it_needs() {
+    fn search_events_replays_as_lookup_events() {
         let text = r#"{"Statement":{"Effect":"Allow","Action":"cloudtrail:LookupEvents","Resource":"*"}}"#;
         let policy = Policy::parse(text, Kind::Identity).unwrap();
         let search = Event {

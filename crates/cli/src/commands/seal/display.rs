@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backups_with_other_providers_are_counted() {
+    fn counts_backups_needing_other_providers() {
         let said = |need_old_providers, lack_new_providers| {
             let (revision, barrier_term, kept_backups) = (2, 1, 30);
             let (providers, shares) = (Vec::new(), Vec::new());
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn sets_of_shares_are_told_apart_by_their_numbers_and_dates() {
+    fn share_sets_show_threshold_and_date() {
         let shares = pb::Provider {
             kind: pb::ProviderKind::Shamir.into(),
             id: "shamir-1".to_owned(),

@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_node_that_is_still_named_is_told_from_a_member_that_is_away() {
+    fn distinguishes_removed_node_from_unreachable_member() {
         let departed = |mut told: Vec<Told>| {
             find_departed(&mut told);
             told.into_iter().filter(|told| told.is_departed).map(|told| told.address).collect::<Vec<_>>()

@@ -522,7 +522,7 @@ mod tests {
     use crate::parser::{Cli, Command};
 
     #[test]
-    fn an_age_is_of_a_stale_answer_and_in_seconds() {
+    fn max_age_requires_stale_and_seconds() {
         let asked = |arguments: &[&str]| {
             let line = ["conclave", "secret", "get", "s"].iter().chain(arguments);
             let Command::Secret(SecretCommand::Get { freshness, .. }) = Cli::try_parse_from(line).ok()?.command else {

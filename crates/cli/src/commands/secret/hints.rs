@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_names_come_first() {
+    fn closest_names_come_first() {
         let names = ["prod/db", "prod/db-2", "prod/dev", "stage/db"];
         let near = |typed: &str| nearest(typed, names.iter().map(|name| (*name).to_owned()));
         assert_eq!(near("prod/bd"), ["prod/db"]);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listing_begins_with_what_is_probably_right() {
+    fn prefixes_cover_first_half_then_path() {
         let of = |typed: &'static str| prefixes(typed).collect::<Vec<_>>();
         assert_eq!(of("prod/db"), ["pro", "prod/"]);
         assert_eq!(of("nope"), ["no", "n"]);

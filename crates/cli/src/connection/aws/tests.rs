@@ -24,7 +24,7 @@ fn id(settings: &Settings) -> Option<&str> {
 }
 
 #[test]
-fn the_profile_is_the_one_that_aws_takes() {
+fn selects_same_profile_as_aws() {
     let default = settings(&[]);
     assert_eq!(id(&default), Some("AKIADEFAULT"));
     assert_eq!(default.access_key.unwrap().secret.unwrap().as_str(), "a+b/c=");
@@ -42,7 +42,7 @@ fn the_profile_is_the_one_that_aws_takes() {
 }
 
 #[test]
-fn the_environment_goes_before_the_profile() {
+fn environment_overrides_profile() {
     let keys = [(ACCESS_KEY_ID, "AKIAENV"), (SECRET_ACCESS_KEY, "s"), ("AWS_PROFILE", "billing")];
     let elsewhere = [("AWS_ENDPOINT_URL", "https://[::1]:7400/"), ("AWS_REGION", "us-west-2")];
     let read = settings(&[&keys[..], &elsewhere].concat());
@@ -53,7 +53,7 @@ fn the_environment_goes_before_the_profile() {
 }
 
 #[test]
-fn a_store_has_its_own_address_and_a_named_profile_goes_first() {
+fn s3_settings_prefer_named_profile() {
     let home = Home::new(&[
         (ACCESS_KEY_ID, "AKIAENV"),
         (SECRET_ACCESS_KEY, "s"),
@@ -75,14 +75,14 @@ fn a_store_has_its_own_address_and_a_named_profile_goes_first() {
 }
 
 #[test]
-fn a_profile_with_a_role_names_the_command_that_helps() {
+fn role_profile_suggests_login() {
     let admin = settings(&[("AWS_PROFILE", "admin")]);
     assert_eq!(id(&admin), None);
     assert!(admin.problem.unwrap().contains("conclave login --role-arn"));
 }
 
 #[test]
-fn files_that_are_not_there_hold_nothing() {
+fn missing_files_are_empty() {
     let read = Home::new(&[]).with(Settings::read).unwrap();
     assert!(read.access_key.is_none() && read.problem.is_none());
 }
@@ -101,7 +101,7 @@ fn store(credentials: &str, config: &str, profile: &str) -> Result<OfStore, Stri
 }
 
 #[test]
-fn files_are_read_in_every_form_that_botocore_accepts() {
+fn accepts_all_botocore_syntax() {
     let capitals = "[default]\nAWS_ACCESS_KEY_ID = AKIA\nAws_Secret_Access_Key = hunter2\n";
     let indented = "  [default]\n\taws_access_key_id: AKIA\n\n\t; note\n\taws_secret_access_key:hunter2";
     for (credentials, config, profile) in [
@@ -129,7 +129,7 @@ fn files_are_read_in_every_form_that_botocore_accepts() {
 }
 
 #[test]
-fn rejections_name_the_file_and_the_cause_but_no_secret() {
+fn errors_name_cause_without_leaking_secrets() {
     for (lines, cause) in [
         ("aws_access_key_id = AKIA\n", "line 2: aws_access_key_id has no aws_secret_access_key"),
         ("aws_secret_access_key = hunter2\n", "line 2: aws_secret_access_key has no aws_access_key_id"),
@@ -177,7 +177,7 @@ fn nested_settings_configure_the_store() {
 }
 
 #[test]
-fn credential_process_runs_only_if_its_key_is_needed() {
+fn credential_process_runs_only_when_needed() {
     let json = r#"{"Version": 1, "AccessKeyId": "ASIA", "SecretAccessKey": "s", "SessionToken": "t"}"#;
     let config = format!("[default]\nKEY\ncredential_process = /bin/echo '{json}'\n");
     let key = store("", &config, "default").unwrap().access_key.unwrap();
@@ -189,7 +189,7 @@ fn credential_process_runs_only_if_its_key_is_needed() {
 }
 
 #[test]
-fn paths_of_the_files_are_expanded() {
+fn config_paths_are_expanded() {
     for path in ["~/other", "$HOME/other", "${HOME}/other"] {
         let home = Home::new(&[("AWS_CONFIG_FILE", path)]);
         home.file("other", "[default]\nregion = eu\n");
@@ -202,7 +202,7 @@ fn connection(home: &Home) -> Connection {
 }
 
 #[test]
-fn broken_settings_never_select_another_identity_or_cluster_silently() {
+fn invalid_settings_never_fall_back_silently() {
     let remembered = "endpoints = 'other:1'\nca = '/ca'\ncert = '/cert'\nkey = '/key'\n";
     let cluster = [("AWS_ENDPOINT_URL", "https://cluster.test:1"), (CA_BUNDLE, "/ca")];
     for (variable, cause) in [(("AWS_PROFILE", "typo"), "typo does not exist"), ((ACCESS_KEY_ID, "AKIA"), "is not")] {

@@ -39,7 +39,7 @@ fn ending_in(left: Duration, now: SystemTime) -> CertificateDer<'static> {
 }
 
 #[test]
-fn a_client_is_asked_to_leave_once_before_its_certificate_ends_and_then_at_the_end() {
+fn drain_starts_at_notice_or_expiry() {
     let now = UNIX_EPOCH + Duration::from_secs(1_790_000_000);
     for (left, leaves_after) in [(3_600, 3_540), (61, 1), (60, 60), (5, 5)] {
         let stay = Stay::until(end_of(&ending_in(Duration::from_secs(left), now)), NOTICE, now);
@@ -50,7 +50,7 @@ fn a_client_is_asked_to_leave_once_before_its_certificate_ends_and_then_at_the_e
 }
 
 #[test]
-fn calls_under_way_have_until_the_end_of_the_certificate() {
+fn in_flight_calls_may_run_until_expiry() {
     let (now, drain) = (SystemTime::now(), Duration::from_secs(5));
     let asked_to_leave = Stay { end: Some(now + NOTICE), leave: Some(now), refused: None };
     let left = asked_to_leave.drain_timeout(drain);
@@ -62,7 +62,7 @@ fn calls_under_way_have_until_the_end_of_the_certificate() {
 }
 
 #[test]
-fn a_request_after_the_end_is_refused_in_the_words_of_its_protocol() {
+fn expired_rejection_matches_request_protocol() {
     let now = SystemTime::now();
     let ended = Stay::until(Some(now), NOTICE, now);
     let call = Request::post("/").header(CONTENT_TYPE, "application/grpc+proto").body(()).unwrap();
@@ -76,7 +76,7 @@ fn a_request_after_the_end_is_refused_in_the_words_of_its_protocol() {
 }
 
 #[test]
-fn a_session_ends_with_its_certificate_however_often_it_is_resumed() {
+fn resumed_session_expires_with_its_certificate() {
     let all = ServerSessionMemoryCache::new(8);
     let connection = |notice| Sessions { all: all.clone(), end: Arc::default(), notice };
     let first = connection(NOTICE);
@@ -163,7 +163,7 @@ impl ResolvesClientCert for Renewable {
 }
 
 #[tokio::test]
-async fn a_service_with_a_renewed_certificate_changes_to_it_without_a_failed_call() {
+async fn certificate_renewal_fails_no_call() {
     let authority = authority();
     let limits = ListenerLimits { certificate_notice: Duration::from_secs(8), ..ListenerLimits::client() };
     let address = start(client_port(&authority), limits).await;
@@ -182,7 +182,7 @@ async fn a_service_with_a_renewed_certificate_changes_to_it_without_a_failed_cal
 }
 
 #[tokio::test]
-async fn a_connection_ends_with_its_certificate_and_the_next_one_is_refused_in_words() {
+async fn expiry_closes_connection_and_rejects_reconnect() {
     let authority = authority();
     let address = start(client_port(&authority), ListenerLimits::client()).await;
     let own = client(&authority, "old", Duration::from_secs(3));
@@ -202,7 +202,7 @@ async fn a_connection_ends_with_its_certificate_and_the_next_one_is_refused_in_w
 }
 
 #[tokio::test]
-async fn a_session_whose_certificate_is_about_to_end_is_not_resumed() {
+async fn session_near_expiry_is_not_resumed() {
     let authority = authority();
     let address = start(client_port(&authority), ListenerLimits::client()).await;
     for (left, second) in [(LEAF_VALIDITY, HandshakeKind::Resumed), (NOTICE / 2, HandshakeKind::Full)] {
@@ -231,7 +231,7 @@ async fn a_session_whose_certificate_is_about_to_end_is_not_resumed() {
 }
 
 #[tokio::test]
-async fn an_open_connection_between_nodes_outlives_their_certificates() {
+async fn peer_connection_outlives_node_certificates() {
     let authority = authority();
     let (ca, left) = (authority.to_pem().0, Duration::from_secs(3));
     let end = SystemTime::now() + left;

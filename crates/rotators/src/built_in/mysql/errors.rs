@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_is_told_in_words_and_without_the_servers_own() {
+    fn errors_are_explained_without_server_message() {
         let error = |code| ServerError { code, message: "user 'app'@'db7'".to_owned(), state: "HY000".to_owned() };
         let expired = told(&error(1862));
         assert!(expired.contains("error 1862 (HY000)") && expired.contains("has expired"), "{expired}");

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_as_it_is_is_told_only_to_who_may_see_it() {
+    fn cleartext_password_goes_only_to_trusted_server() {
         let next = |body: &[u8], may_see| packet(2, body).next(may_see).map_err(|error| error.to_string());
         for may_see in [false, true] {
             assert_eq!(next(b"\x00\0\0", may_see), Ok(Next::Over));
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn tls_is_taken_out_of_a_greeting_and_put_into_the_answer() {
+    fn tls_flag_moves_from_greeting_to_response() {
         let mut greeting = packet(0, b"\x0a11.8\0\x01\0\0\0challeng\0\xfe\xff\x08\x02\0\xff\x81");
         assert!(greeting.take_tls().unwrap());
         assert!(!greeting.take_tls().unwrap());

@@ -49,12 +49,12 @@ mod tests {
 
     /// Uses the example from MariaDB's documentation of `PASSWORD()`.
     #[test]
-    fn a_password_is_hashed_as_the_server_does_it() {
+    fn password_hash_matches_server() {
         assert_eq!(hash("notagoodpwd"), "*3A70EE9FC6594F88CE9E959CD51C5A1C002DC937");
     }
 
     #[test]
-    fn a_text_cannot_leave_its_quotes() {
+    fn literals_cannot_escape_quotes() {
         assert_eq!(literal("a'b"), "'a''b'");
         assert_eq!(literal("a\\' OR 1 -- "), "'a\\\\'' OR 1 -- '");
         assert_eq!(account("a'@'%", "10.0.%"), "'a''@''%'@'10.0.%'");

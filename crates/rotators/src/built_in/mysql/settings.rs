@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_are_passed_on_whole_and_without_passwords() {
+    fn grants_are_copied_without_passwords() {
         for (grant, passed) in [
             ("GRANT USAGE ON *.* TO `app`@`%` IDENTIFIED BY PASSWORD '*94BDCEBE'", "GRANT USAGE ON *.* TO 'b'@'%'"),
             (
@@ -162,7 +162,7 @@ mod tests {
 
     /// The statement comes from MySQL 9.6.
     #[test]
-    fn an_account_of_mysql_is_given_what_the_other_has() {
+    fn mysql_account_settings_are_copied() {
         let user = read(
             &["GRANT USAGE ON *.* TO `a`@`%`", "GRANT `r1`@`%` TO `a`@`%`"],
             "CREATE USER `a`@`%` IDENTIFIED WITH 'caching_sha2_password' AS '$A$00A$Lq\\' REQUIRE ' DEFAULT ROLE \
@@ -191,7 +191,7 @@ mod tests {
 
     /// The statements come from MariaDB 10.11.
     #[test]
-    fn an_account_of_mariadb_is_given_what_the_other_has() {
+    fn mariadb_account_settings_are_copied() {
         let user = read(
             &["GRANT `r1` TO `a`@`%`", "GRANT USAGE ON *.* TO `a`@`%`", "SET DEFAULT ROLE `r1` FOR `a`@`%`"],
             "CREATE USER `a`@`%` IDENTIFIED BY PASSWORD '*B69027D4' WITH MAX_USER_CONNECTIONS 7",
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn only_accounts_that_an_application_cannot_miss_take_turns() {
+    fn only_unambiguous_accounts_alternate() {
         let hosts = |hosts: &[&str]| hosts.iter().map(|&host| host.to_owned()).collect::<Vec<_>>();
         for (user, alternate, host) in [
             (&["10.0.%"][..], &[][..], Some("10.0.%")),

@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_is_given_as_it_was_and_cannot_leave_its_quotes() {
+    fn settings_are_preserved_and_quoted() {
         for (base, name, value, statement) in [
             ("", "work_mem", Some("7MB"), r#"ALTER ROLE "a" SET "work_mem" TO '7MB'"#),
             (

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_question_for_the_password_as_it_is_is_heard_however_it_comes() {
+    fn cleartext_request_is_detected_across_fragments() {
         let sasl = message(AUTHENTICATION, b"\0\0\0\x0aSCRAM-SHA-256\0\0");
         let notice = message(b'N', b"R\0\0\0\x08\0\0\0\x03");
         let cleartext = message(AUTHENTICATION, b"\0\0\0\x03");

@@ -50,7 +50,7 @@ mod tests {
 
     /// Uses the protocol library's test vector, and one computed with Python's `hashlib` from the same salt.
     #[test]
-    fn a_verifier_is_the_one_that_a_server_would_make() {
+    fn verifier_matches_test_vectors() {
         let salt: Vec<u8> = (1..=16).collect();
         for (iterations, expected) in [
             (
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_cannot_have_a_rotator_compute_for_ever() {
+    fn iteration_count_is_bounded() {
         assert!(verifier("secret", MOST_ITERATIONS + 1).is_err() && verifier("secret", 0).is_err());
         assert!(verifier("secret", 20_000).unwrap().starts_with("SCRAM-SHA-256$20000:"));
     }

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shortening_omits_details_before_the_caller() {
+    fn shortening_drops_details_before_caller_identity() {
         let record = json!({
             "eventID": "e",
             "userIdentity": {"arn": "u".repeat(3_000)},

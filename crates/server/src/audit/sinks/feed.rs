@@ -224,7 +224,7 @@ mod tests {
     use crate::audit::sinks::testing::{TestTrail, request_ids};
 
     #[tokio::test]
-    async fn batches_respect_the_byte_limit_and_a_rewind_returns_to_the_cursor() {
+    async fn batches_respect_byte_limit_and_rewind() {
         let trail = TestTrail::new();
         let ids = trail.add_many("a", 6).await;
         let mut feed = trail.feed();
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_invalid_cursor_hides_no_record() {
+    async fn invalid_cursor_skips_no_records() {
         let trail = TestTrail::new();
         trail.add_many("a", 3).await;
         for cursor in ["", "garbage", "9000000000000000000"] {
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn records_that_left_the_trail_undelivered_are_counted_once() {
+    async fn undelivered_expired_records_are_counted_once() {
         let trail = TestTrail::new();
         trail.add_many("a", 1).await;
         let oldest = trail.trail.head().unwrap().sequence;

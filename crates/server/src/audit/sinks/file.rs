@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rotated_file_is_followed_by_a_new_group_readable_one() {
+    fn rotated_file_is_recreated_group_readable() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.json");
         let mut sink = FileSink::new(path.clone());
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partial_line_does_not_swallow_the_next_record() {
+    fn partial_line_does_not_corrupt_next_record() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.json");
         for (before, after) in [("1\n{\"cut", "1\n{\"cut\n2\n"), ("1\n", "1\n2\n"), ("", "2\n")] {

@@ -238,7 +238,7 @@ mod tests {
     use crate::config::{AuditFile, example_in};
 
     #[tokio::test]
-    async fn drain_delivers_everything_and_a_restart_repeats_nothing() {
+    async fn restart_after_drain_sends_no_duplicates() {
         let trail = TestTrail::new();
         let (path, mut config) = (trail.dir().join("audit.json"), example_in(trail.dir()));
         config.audit.file = Some(AuditFile { path: path.clone() });
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lag_counts_records_before_the_first_delivery() {
+    async fn lag_counts_records_before_first_delivery() {
         let trail = TestTrail::new();
         let mut config = example_in(trail.dir());
         config.audit.file = Some(AuditFile { path: trail.dir().join("missing/audit.json") });

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_has_one_attempt_and_keeps_no_other_from_its_own() {
+    async fn each_client_gets_one_attempt() {
         let attempts = Arc::new(Attempts::default());
         let one = attempts.begin(&client(1)).unwrap();
         let turn = one.turn().await;
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_so_many_at_once_and_their_places_come_free() {
+    fn attempt_slots_are_bounded_and_released() {
         let attempts = Arc::new(Attempts::default());
         let mut held: Vec<Attempt> = (0..CLIENTS).map(|number| attempts.begin(&client(number)).unwrap()).collect();
         assert!(attempts.begin(&client(CLIENTS)).is_err());

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_minute_has_so_many_lines_and_the_next_one_tells_of_the_others() {
+    async fn excess_lines_are_suppressed_and_counted() {
         let lines = LogLines::default();
         let admitted = || (0..1_000).filter_map(|_| lines.admit()).collect::<Vec<u64>>();
         assert_eq!(admitted(), [0; 20]);

@@ -601,7 +601,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_attempt_whose_client_has_gone_keeps_its_place_and_takes_its_time() {
+    async fn abandoned_attempt_keeps_slot_and_delay() {
         let mut world = world_with_passphrase();
         let begun = Instant::now();
         world.unseal_and_leave(&nobody(), passphrase(b"incorrect horse")).await;
@@ -619,14 +619,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_that_opens_does_so_without_its_client() {
+    async fn abandoned_valid_attempt_still_unseals() {
         let mut world = world_with_passphrase();
         world.unseal_and_leave(&nobody(), passphrase(PASSPHRASE)).await;
         assert!(world.opened.recv().await.is_some());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_share_that_was_not_dealt_takes_no_place_and_uses_none_up() {
+    async fn foreign_share_does_not_affect_progress() {
         let (shamir, shares) = Shamir::deal(3, 5).unwrap();
         let mut world = World::of(&shamir);
         let (_, foreign) = Shamir::deal(3, 5).unwrap();
@@ -644,7 +644,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_root_is_told_what_is_no_use_to_others_and_seals_what_is_sealed() {
+    async fn only_root_sees_details_and_can_seal() {
         let world = world_with_passphrase();
         let peers = world.front.0.config.node.data_dir.join("peers.json");
         std::fs::write(peers, r#"{"members":{"2":"n2:7401"},"clients":{"2":"n2:7400"},"terms":{}}"#).unwrap();

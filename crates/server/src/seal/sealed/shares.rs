@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_of_one_set_drop_none_of_another() {
+    fn share_sets_are_independent() {
         let ((first, of_first), (second, of_second)) = (Shamir::deal(3, 5).unwrap(), Shamir::deal(2, 3).unwrap());
         let now = Timestamp::from_millis(1);
         let (keyring, _) = Keyring::create(ClusterId([7; 16]), &[&first, &second], now).unwrap();

@@ -69,7 +69,7 @@ fn valid_settings_have_no_defects() {
 }
 
 #[test]
-fn settings_that_stop_a_start_are_errors() {
+fn fatal_settings_are_errors() {
     let dir = files();
     for (sections, cause) in [
         ("[notify]\nca = 'DIR/missing'".to_owned(), "missing"),
@@ -89,7 +89,7 @@ fn settings_that_stop_a_start_are_errors() {
 }
 
 #[test]
-fn settings_that_can_never_work_are_defects() {
+fn unworkable_settings_are_defects() {
     let dir = files();
     let domain = |domain: &str| format!("{SMTP}ca = 'DIR/ca.pem'\nallow_domains = ['{domain}']");
     for (sections, cause) in [

@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn segments_are_written_once_across_leaders_and_retired_terms() {
+    async fn segments_survive_leader_and_term_changes() {
         let mut leader = Leader::new();
         leader.copy(BATCH, NOW).await.unwrap();
         let first = leader.segments().await;
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lost_segment_is_copied_again_and_expired_one_is_deleted() {
+    async fn recopies_lost_and_deletes_expired_segments() {
         let mut leader = Leader::new();
         leader.copy(BATCH, NOW).await.unwrap();
         leader.place.delete_audit_file(&leader.segments().await[0]).await.unwrap();
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn damaged_archive_file_is_reported_after_a_later_copy_too() {
+    async fn damage_report_survives_later_copy() {
         let mut leader = Leader::new_in(|node| {
             fs::create_dir_all(node.join("archive")).unwrap();
             fs::write(node.join("archive/0000000001.trail"), "damaged").unwrap();
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn failed_copy_is_reported_and_made_up_for() {
+    async fn failed_copy_is_reported_and_retried() {
         let mut leader = Leader::new();
         let obstacle = leader.dir.path().join("audit");
         fs::write(&obstacle, "").unwrap();

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_access_key_is_taken_as_awss_tools_write_it() {
+    fn accepts_aws_credential_field_names() {
         for json in [
             r#"{"access_key_id": "AKIA", "secret_access_key": "s"}"#,
             r#"{"AccessKeyId": "AKIA", "SecretAccessKey": "s", "Status": "Active"}"#,

@@ -70,7 +70,7 @@ mod tests {
     use crate::admin::backups::schedule::tests::{NOW, before, schedule};
 
     #[test]
-    fn increments_come_between_the_times_of_full_backups() {
+    fn incrementals_run_between_full_backups() {
         // NOW is 22:13 UTC.
         let both = schedule(Some(300), Some("cron(0 22 * * ? *)"));
         let name = BackupName::parse("conclave-7f0c1c9e-e1-i7.backup").unwrap();

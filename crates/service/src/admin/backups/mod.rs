@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_has_a_place_and_times() {
+    fn schedule_requires_destination_and_times() {
         let text = |text: &str| Some(text.to_owned());
         let taken =
             terms(BackupScheduleInput { full: text("cron(0 2 * * ? *)"), ..input("s3://backup/prod") }).unwrap();

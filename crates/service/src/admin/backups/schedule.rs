@@ -146,7 +146,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_backup_is_due_at_once_and_then_after_each_interval() {
+    fn due_immediately_then_every_interval() {
         let schedule = schedule(Some(300), None);
         assert!(is_due(&schedule, None, NOW));
         for (last, failed, due, overdue) in [
@@ -165,7 +165,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn times_of_day_count_beside_intervals() {
+    fn cron_times_combine_with_interval() {
         // NOW is 22:13 UTC.
         let daily = schedule(None, Some("cron(0 22 * * ? *)"));
         let at = |minutes| progress(Some(before(minutes)), None);
@@ -178,7 +178,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn any_cron_expression_sets_the_times() {
+    fn extended_cron_expressions_are_supported() {
         // NOW is 22:13 UTC.
         let at = |minutes| progress(Some(before(minutes)), None);
         for expression in ["cron(10 10,22 * * ? *)", "10 */2 * * *"] {
@@ -188,14 +188,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn schedule_without_a_next_time_is_overdue() {
+    fn exhausted_schedule_is_overdue() {
         for expression in ["cron(0 2 * * ? 2020)", "unknown"] {
             assert!(is_overdue(&schedule(None, Some(expression)), Some(&progress(Some(NOW), None)), NOW));
         }
     }
 
     #[test]
-    fn a_clock_that_was_far_ahead_keeps_no_backup_from_being_made() {
+    fn future_timestamp_does_not_block_backups() {
         let schedule = schedule(Some(300), None);
         let ahead = |by| progress(Some(NOW.plus(by)), None);
         assert!(is_due(&schedule, Some(&ahead(Duration::from_hours(24))), NOW));

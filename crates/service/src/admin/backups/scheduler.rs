@@ -268,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kept_backups_are_counted_by_what_opens_them() {
+    fn retained_backups_are_grouped_by_provider() {
         let directory = tempfile::tempdir().unwrap();
         let keyring = |name: &str| {
             let keyfile = Keyfile::create(directory.path().join(name)).unwrap();

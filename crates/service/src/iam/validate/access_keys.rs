@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn access_keys_have_the_form_of_aws_and_no_two_are_the_same() {
+    fn access_keys_are_well_formed_and_unique() {
         let (one, other) = (NewAccessKey::draw().unwrap(), NewAccessKey::draw().unwrap());
         for key in [&one, &other] {
             assert!(key.id.as_str().starts_with("AKIA") && key.id.as_str().len() == 20, "{key:?}");

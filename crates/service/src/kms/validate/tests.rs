@@ -42,7 +42,7 @@ fn context(pairs: &[(&str, &str)]) -> Option<BTreeMap<String, String>> {
 }
 
 #[test]
-fn a_key_has_four_names() {
+fn key_id_accepts_four_forms() {
     let id = KeyName::Id(ID.parse().unwrap());
     let alias = KeyName::Alias(AliasName::parse("alias/app").unwrap());
     let arn = format!("arn:aws:kms:us-east-1:123456789012:key/{ID}");
@@ -55,7 +55,7 @@ fn a_key_has_four_names() {
 }
 
 #[test]
-fn an_arn_says_of_which_account_a_key_is() {
+fn arn_determines_key_account() {
     let tenant = "210987654321".parse().unwrap();
     for named in [format!("key/{ID}"), "alias/app".to_owned()] {
         let there = describe(&format!("arn:aws:kms:us-east-1:210987654321:{named}")).unwrap().key;
@@ -65,7 +65,7 @@ fn an_arn_says_of_which_account_a_key_is() {
 }
 
 #[test]
-fn what_names_no_key_is_said_in_the_words_of_aws() {
+fn invalid_key_ids_get_aws_messages() {
     let not_found = |message: &str| (ErrorCode::NotFound, message.to_owned());
     assert_eq!(refusal(describe("nothing")), not_found("Invalid keyId 'nothing'"));
     assert_eq!(refusal(describe(&ID.replace('-', ""))), not_found(&format!("Invalid keyId '{}'", ID.replace('-', ""))));
@@ -106,7 +106,7 @@ fn what_names_no_key_is_said_in_the_words_of_aws() {
 }
 
 #[test]
-fn keys_that_are_not_made_here_are_refused() {
+fn unsupported_key_types_are_rejected() {
     let create = |change: fn(&mut CreateKeyInput)| {
         let mut input = CreateKeyInput::default();
         change(&mut input);
@@ -149,7 +149,7 @@ fn keys_that_are_not_made_here_are_refused() {
 }
 
 #[test]
-fn numbers_stay_in_their_ranges() {
+fn numeric_ranges_are_enforced() {
     let schedule = |days| {
         let input = ScheduleKeyDeletionInput { key_id: text(ID), pending_window_in_days: days };
         schedule_key_deletion(input, &namespace())
@@ -179,7 +179,7 @@ fn numbers_stay_in_their_ranges() {
 }
 
 #[test]
-fn values_and_contexts_are_not_repeated() {
+fn errors_omit_plaintext_and_context() {
     let encrypt_of = |plaintext: Option<usize>, context| {
         encrypt(
             EncryptInput {
@@ -211,7 +211,7 @@ fn values_and_contexts_are_not_repeated() {
 }
 
 #[test]
-fn ciphertexts_have_a_length() {
+fn ciphertext_length_is_enforced() {
     let decrypt_of = |length: Option<usize>| {
         let ciphertext_blob = length.map(|length| vec![0; length]);
         decrypt(DecryptInput { ciphertext_blob, ..Default::default() }, &namespace())
@@ -223,7 +223,7 @@ fn ciphertexts_have_a_length() {
 }
 
 #[test]
-fn what_is_of_other_keys_and_of_enclaves_is_refused() {
+fn asymmetric_and_enclave_options_are_rejected() {
     let decrypt_with = |change: fn(&mut DecryptInput)| {
         let mut input = DecryptInput { ciphertext_blob: Some(vec![1]), ..Default::default() };
         change(&mut input);
@@ -249,7 +249,7 @@ fn what_is_of_other_keys_and_of_enclaves_is_refused() {
 }
 
 #[test]
-fn a_data_key_has_a_spec_or_a_length() {
+fn data_key_requires_spec_or_length() {
     let made = |spec: Option<&str>, bytes| {
         let input = GenerateDataKeyInput {
             key_id: text(ID),
@@ -268,7 +268,7 @@ fn a_data_key_has_a_spec_or_a_length() {
 }
 
 #[test]
-fn aliases_have_a_form() {
+fn alias_names_are_validated() {
     let create = |name: &str, key: &str| {
         create_alias(CreateAliasInput { alias_name: text(name), target_key_id: text(key) }, &namespace())
     };
@@ -283,7 +283,7 @@ fn aliases_have_a_form() {
 }
 
 #[test]
-fn grants_are_for_principals_of_accounts() {
+fn grants_require_account_principals() {
     let create = |change: fn(&mut CreateGrantInput)| {
         let mut input = CreateGrantInput {
             key_id: text(ID),
@@ -324,7 +324,7 @@ fn grants_are_for_principals_of_accounts() {
 }
 
 #[test]
-fn tags_and_policies_have_rules() {
+fn tags_and_policies_are_validated() {
     let tag = |key: &str, value: &str| TagInput { key: text(key), value: text(value) };
     let tagged =
         |tags: Vec<TagInput>| refusal(tag_key(TagResourceInput { key_id: text(ID), tags: Some(tags) }, &namespace())).0;

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_are_summed_by_their_cause() {
+    fn errors_are_counted_by_cause() {
         let (counts, registry) = (Counts::begin().unwrap(), Registry::new());
         let failed = [ErrorCode::OutcomeUnknown, ErrorCode::ServiceUnavailable, ErrorCode::InternalService];
         let others =

@@ -633,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_whose_caller_has_left_is_told_of_and_a_stranger_is_not() {
+    fn abandoned_change_is_logged_if_authorized() {
         let region = Region::parse("us-east-1").unwrap();
         let decision = |effect| Decision::without_policy(effect, policy::Layer::Root);
         let (allowed, denied) = (decision(Effect::Allow), decision(Effect::Deny));

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn members_have_the_names_of_cloudtrail_and_secrets_are_left_out() {
+    fn fields_use_cloudtrail_names_without_secrets() {
         let put = PutSecretValueInput {
             secret_id: Some("db".to_owned()),
             secret_string: Some(Plaintext::copy_from(b"hunter2")),
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn structures_are_shown_and_oversized_requests_are_truncated() {
+    fn nested_fields_are_recorded_and_truncated() {
         let tagged = |value: &str| TagResourceInput {
             secret_id: Some("db".to_owned()),
             tags: Some(vec![TagInput { key: Some("team".to_owned()), value: Some(value.to_owned()) }]),
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn no_secret_of_any_operation_comes_into_a_record() {
+    fn no_operation_records_a_secret() {
         let mut canaries = 0;
         for operation in OPERATIONS {
             let mut request = crate::Request::new(operation);

@@ -124,7 +124,7 @@ mod tests {
     use crate::sts::messages::{AssumeRoleOutput, AssumedRoleUser, Credentials};
 
     #[test]
-    fn the_answer_of_assume_role_is_shown_without_its_secrets() {
+    fn assume_role_response_omits_secrets() {
         let output = AssumeRoleOutput {
             credentials: Credentials {
                 access_key_id: AccessKeyId::parse("ASIAEXAMPLE").unwrap(),

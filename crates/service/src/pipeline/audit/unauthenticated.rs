@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_has_ten_records_a_second_and_one_with_the_number_of_the_others() {
+    fn flood_yields_ten_records_and_summary() {
         let strangers = Strangers::default();
         let passed = (0..500).map(|_| strangers.take(refused([10, 0, 0, 1], 5_100)).len()).sum::<usize>();
         assert_eq!(passed, 10);

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rotator_keeps_what_it_may_reach() {
+    fn rotator_config_preserves_allowlists() {
         let input = RotatorInput {
             ca: Some("PEM".to_owned()),
             timeout_ms: Some(9_000),
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_has_a_default_and_one_kind_is_needed() {
+    fn defaults_apply_and_kind_is_required() {
         let url = || Some("http://f:8080".to_owned());
         let lambda = || RotatorInput { lambda_url: url(), ..RotatorInput::default() };
         let kind = Kind::Lambda { url: "http://f:8080".to_owned() };

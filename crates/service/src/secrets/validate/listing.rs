@@ -209,21 +209,21 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_input_lists_a_whole_page_in_the_order_of_creation() {
+    fn listing_defaults_to_creation_order() {
         let request = list_secrets(ListSecretsInput::default()).unwrap();
         assert_eq!((request.max_results, request.sort_by, request.descending), (100, SortBy::CreatedDate, false));
         assert!(request.filters.is_empty() && !request.include_planned_deletion);
     }
 
     #[test]
-    fn a_bang_negates_one_value() {
+    fn exclamation_mark_negates_one_value() {
         let request = list_secrets(with(vec![filter(Some("name"), Some(&["one", "!two", "!", ""]))])).unwrap();
         let values: Vec<_> = request.filters[0].values.iter().map(|v| (v.negated, v.text.as_str())).collect();
         assert_eq!(values, [(false, "one"), (true, "two"), (true, ""), (false, "")]);
     }
 
     #[test]
-    fn bad_listings_get_the_texts_of_aws() {
+    fn invalid_listings_get_aws_messages() {
         let sorted = |sort_by: &str, order: &str| ListSecretsInput {
             sort_by: Some(sort_by.to_owned()),
             sort_order: Some(order.to_owned()),

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_input_asks_for_32_characters_of_four_types() {
+    fn defaults_to_32_characters_of_four_types() {
         let request = get_random_password(GetRandomPasswordInput::default()).unwrap();
         assert_eq!((request.length, request.require_each), (32, true));
         assert_eq!(shown(GetRandomPasswordInput::default()), [LOWERCASE, UPPERCASE, NUMBERS, PUNCTUATION]);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn each_switch_is_for_its_own_type() {
+    fn each_flag_controls_its_own_type() {
         let with = |change: fn(&mut GetRandomPasswordInput)| {
             let mut input = none();
             change(&mut input);
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_type_has_characters_left_unless_it_is_not_required() {
+    fn required_type_cannot_be_fully_excluded() {
         let input = |length, excluded: &str| GetRandomPasswordInput {
             password_length: Some(length),
             exclude_characters: Some(excluded.to_owned()),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_passwords_get_the_texts_of_aws() {
+    fn invalid_requests_get_aws_messages() {
         let long =
             |length| GetRandomPasswordInput { password_length: Some(length), ..GetRandomPasswordInput::default() };
         let number = |length: i64, must: &str| {

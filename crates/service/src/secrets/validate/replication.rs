@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn regions_are_read_by_the_pattern_of_the_model() {
+    fn region_pattern_matches_aws_model() {
         for good in ["us-east-1", "a-1", "us-gov-west-10"] {
             assert!((REGION.matches)(good), "{good}");
         }

@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn keys_that_are_known_are_given_while_the_provider_is_silent() {
+    async fn cached_keys_are_served_while_provider_hangs() {
         let (_listener, provider) = silent().await;
         let keys = providers();
         let jwks =
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_so_many_wait_for_a_silent_provider() {
+    async fn waiters_per_provider_are_limited() {
         let (_listener, provider) = silent().await;
         let keys = Arc::new(providers());
         let wait = || {
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_without_a_place_at_its_provider_queues_for_one() {
+    async fn request_queues_for_provider_slot() {
         let keys = providers();
         let (place, seat) = (keys.place(1), Seat::new());
         let all = place.waiting.acquire_many(WAITING.try_into().unwrap()).await.unwrap();
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_has_one_place_however_many_providers_it_waits_for() {
+    async fn one_slot_covers_all_providers() {
         let keys = providers();
         let seat = Seat::new();
         for uid in 0..8 {
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silent_providers_of_one_account_do_not_block_another() {
+    async fn hung_providers_do_not_block_other_accounts() {
         let (_listener, provider) = silent().await;
         let keys = Arc::new(providers());
         let wait = |uid| {

@@ -93,7 +93,7 @@ fn verify(keys: &Keys, token: &str) -> Result<Vouched, ErrorCode> {
 }
 
 #[test]
-fn tokens_of_every_kind_of_key_are_taken() {
+fn all_key_types_are_accepted() {
     let provider = Provider::new();
     for (algorithm, key) in [("RS256", "rsa"), ("ES256", "ec"), ("ES512", "long"), ("EdDSA", "ed")] {
         let token = provider.token(algorithm, key, &claims());
@@ -106,7 +106,7 @@ fn tokens_of_every_kind_of_key_are_taken() {
 }
 
 #[test]
-fn numbers_of_a_key_may_begin_with_zeros() {
+fn rsa_integers_may_have_leading_zeros() {
     let provider = Provider::new();
     let mut jwks = provider.jwks();
     for member in ["n", "e"] {
@@ -118,7 +118,7 @@ fn numbers_of_a_key_may_begin_with_zeros() {
 }
 
 #[test]
-fn an_algorithm_comes_from_the_key_and_never_from_the_token() {
+fn key_determines_the_algorithm() {
     let provider = Provider::new();
     let keys = provider.keys();
     let refused = Err(ErrorCode::InvalidIdentityToken);
@@ -154,7 +154,7 @@ fn an_algorithm_comes_from_the_key_and_never_from_the_token() {
 }
 
 #[test]
-fn claims_that_do_not_hold_have_their_codes() {
+fn invalid_claims_map_to_error_codes() {
     use ErrorCode::{ExpiredIdentityToken, IdentityProviderRejectedClaim, InvalidIdentityToken};
     let provider = Provider::new();
     let keys = provider.keys();
@@ -189,7 +189,7 @@ fn claims_that_do_not_hold_have_their_codes() {
 }
 
 #[test]
-fn keys_that_sign_nothing_are_no_keys() {
+fn jwks_without_signing_keys_is_rejected() {
     for text in ["", "{}", "[]", r#"{"keys": []}"#, r#"{"keys": [{"kty": "oct", "k": "AA"}]}"#, r#"{"keys": [{}]}"#] {
         Keys::parse(text.as_bytes()).unwrap_err();
     }
@@ -201,7 +201,7 @@ fn keys_that_sign_nothing_are_no_keys() {
 
 /// Flips each bit of a valid token, and also corrupts several places at once. Nothing may panic or be accepted.
 #[test]
-fn no_damaged_token_is_taken() {
+fn corrupted_tokens_are_rejected() {
     let provider = Provider::new();
     let keys = provider.keys();
     let token = provider.token("ES256", "ec", &claims());

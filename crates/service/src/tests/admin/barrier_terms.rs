@@ -235,7 +235,7 @@ async fn review_tokens(world: &World) {
 }
 
 #[tokio::test]
-async fn a_term_that_is_old_enough_is_followed_and_retired_and_all_stays_readable() {
+async fn old_term_is_rotated_and_retired_without_data_loss() {
     let mut leader = Leader::new(TermBounds::default());
     leader.world.create("app", Some("value")).await.unwrap();
     leader.world.write::<CreateKey>(CreateKeyInput::default()).await.unwrap();
@@ -280,7 +280,7 @@ async fn a_term_that_is_old_enough_is_followed_and_retired_and_all_stays_readabl
 }
 
 #[tokio::test]
-async fn a_term_that_has_sealed_enough_is_followed() {
+async fn term_rotates_at_record_limit() {
     let mut leader = Leader::new(TermBounds { records: 1_000, ..TermBounds::default() });
     for (id, records) in [(1, 600), (2, 200), (3, 199)] {
         leader.nodes.change(id, |said| said.sealed_records = records);
@@ -295,7 +295,7 @@ async fn a_term_that_has_sealed_enough_is_followed() {
 }
 
 #[tokio::test]
-async fn a_member_that_does_not_say_counts_as_the_busiest() {
+async fn unresponsive_member_counts_as_busiest() {
     let mut leader = Leader::new(TermBounds { records: 1_000, ..TermBounds::default() });
     leader.nodes.change(1, |said| said.sealed_records = 495);
     leader.nodes.change(2, |said| said.sealed_records = 9);
@@ -308,7 +308,7 @@ async fn a_member_that_does_not_say_counts_as_the_busiest() {
 }
 
 #[tokio::test]
-async fn a_rotation_that_nobody_can_make_shows_until_it_is_made() {
+async fn blocked_rotation_is_reported_until_done() {
     let mut leader = Leader::new(TermBounds::default());
     leader.keeper.is_attended.store(true, Ordering::Relaxed);
     leader.turn().await;
@@ -344,7 +344,7 @@ async fn with_two_terms() -> Leader {
 type Told = dyn Fn(&Holdings) -> Result<Holdings, String>;
 
 #[tokio::test]
-async fn no_term_is_retired_while_a_member_may_need_it() {
+async fn term_is_kept_while_member_may_need_it() {
     let silent = |_: &Holdings| Err("no answer".to_owned());
     let behind = |said: &Holdings| Ok(Holdings { active_term: 1, ..*said });
     let cases: [&Told; 2] = [&silent, &behind];
@@ -364,7 +364,7 @@ async fn no_term_is_retired_while_a_member_may_need_it() {
 }
 
 #[tokio::test]
-async fn a_term_stays_as_long_as_sessions_that_it_has_sealed_may_last() {
+async fn term_is_kept_until_its_sessions_expire() {
     let mut leader = with_two_terms().await;
     let (keeper, health) = (leader.keeper.clone(), leader.health.clone());
     let longest = Duration::from_secs(129_600);
@@ -379,7 +379,7 @@ async fn a_term_stays_as_long_as_sessions_that_it_has_sealed_may_last() {
 }
 
 #[tokio::test]
-async fn what_a_member_held_before_the_others_sealed_under_the_new_term_does_not_count() {
+async fn retirement_ignores_reports_predating_term_switch() {
     let mut leader = with_two_terms().await;
     for id in 1..=3 {
         leader.nodes.change(id, |said| said.oldest_term = 2);
@@ -401,7 +401,7 @@ async fn what_a_member_held_before_the_others_sealed_under_the_new_term_does_not
 }
 
 #[tokio::test]
-async fn a_leader_that_was_deposed_meanwhile_begins_anew() {
+async fn deposed_leader_restarts_retirement() {
     let mut leader = with_two_terms().await;
     assert!(leader.turn().await, "an index is taken");
     for _ in 0..3 {
@@ -424,7 +424,7 @@ async fn a_leader_that_was_deposed_meanwhile_begins_anew() {
 }
 
 #[tokio::test]
-async fn a_keyring_that_changes_meanwhile_is_not_overwritten() {
+async fn concurrent_keyring_change_is_not_overwritten() {
     let mut leader = Leader::new(TermBounds { records: 15, ..TermBounds::default() });
     let keeper = leader.keeper.clone();
     leader.world.before_next_proposal(move |replication| {

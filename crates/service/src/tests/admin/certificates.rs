@@ -70,7 +70,7 @@ fn is_refused(result: Result<(), ApiError>, message: &str) {
 }
 
 #[tokio::test]
-async fn the_authority_of_nodes_changes_in_steps_that_leave_no_node_behind() {
+async fn node_ca_rotation_waits_for_all_nodes() {
     let world = world();
     let [first, second, third, clients] = ["one", "two", "three", "clients"].map(authority);
     is_refused(set(&world, &first).await, "Node 3 has not reported its certificates yet");
@@ -96,7 +96,7 @@ async fn the_authority_of_nodes_changes_in_steps_that_leave_no_node_behind() {
 }
 
 #[tokio::test]
-async fn clients_keep_an_authority_and_it_is_none_of_the_cluster() {
+async fn client_ca_is_required_and_separate() {
     let world = world();
     let [nodes, old, new] = ["nodes", "old clients", "new clients"].map(authority);
     report(&world, &nodes, 0, &old);
@@ -110,7 +110,7 @@ async fn clients_keep_an_authority_and_it_is_none_of_the_cluster() {
 }
 
 #[tokio::test]
-async fn no_ca_is_dropped_before_the_nodes_have_reported() {
+async fn ca_drop_requires_node_reports() {
     // As right after bootstrap, the state has no nodes yet.
     let world = World::new();
     let [first, clients] = ["one", "clients"].map(authority);
@@ -122,7 +122,7 @@ async fn no_ca_is_dropped_before_the_nodes_have_reported() {
 }
 
 #[tokio::test]
-async fn report_of_an_unregistered_node_does_not_allow_a_drop() {
+async fn unregistered_node_report_does_not_allow_drop() {
     let world = World::new();
     report(&world, &authority("nodes"), 1, &authority("clients"));
     rotate_server_ca(&world).await;
@@ -131,7 +131,7 @@ async fn report_of_an_unregistered_node_does_not_allow_a_drop() {
 }
 
 #[tokio::test]
-async fn report_that_predates_the_cas_does_not_allow_a_drop() {
+async fn outdated_report_does_not_allow_drop() {
     let world = world();
     let [nodes, clients] = ["nodes", "clients"].map(authority);
     report(&world, &nodes, 0, &clients);

@@ -90,7 +90,7 @@ async fn value(world: &World, name: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_backup_has_the_current_value_of_its_time() {
+async fn backup_holds_value_current_at_backup_time() {
     let world = World::new();
     for name in ["a", "db", "z"] {
         world.create(name, Some("one")).await.unwrap();
@@ -112,7 +112,7 @@ async fn a_backup_has_the_current_value_of_its_time() {
 }
 
 #[tokio::test]
-async fn a_key_that_is_gone_opens_nothing_of_a_backup() {
+async fn deleted_key_cannot_decrypt_backup() {
     let world = World::new();
     world.create("db", Some("one")).await.unwrap();
     let backup = backup(&world);
@@ -131,7 +131,7 @@ async fn a_key_that_is_gone_opens_nothing_of_a_backup() {
 }
 
 #[tokio::test]
-async fn saved_policy_denies_recovery_and_comes_back() {
+async fn saved_policy_is_enforced_and_restored() {
     for names_its_arn in [false, true] {
         let (people, arn) = people_with_secret().await;
         people.secret_policy("db", &deny_ann("*", if names_its_arn { &arn } else { "*" })).await.unwrap();
@@ -150,7 +150,7 @@ async fn saved_policy_denies_recovery_and_comes_back() {
 }
 
 #[tokio::test]
-async fn namesake_does_not_bypass_a_deny_by_tag() {
+async fn recreated_secret_does_not_bypass_tag_deny() {
     let (people, _) = people_with_secret().await;
     let tags = Some(vec![TagInput { key: text("class"), value: text("payroll") }]);
     people.world.write::<TagResource>(TagResourceInput { secret_id: text("db"), tags }).await.unwrap();
@@ -165,7 +165,7 @@ async fn namesake_does_not_bypass_a_deny_by_tag() {
 }
 
 #[tokio::test]
-async fn namesake_gets_the_policy_but_keeps_no_other() {
+async fn recovery_never_overwrites_a_different_policy() {
     let (people, _) = people_with_secret().await;
     people.secret_policy("db", &deny_ann("*", "*")).await.unwrap();
     let backup = backup_and_delete(&people).await;
@@ -225,7 +225,7 @@ async fn caller_that_cannot_finish_creates_nothing() {
 }
 
 #[tokio::test]
-async fn value_is_not_stored_if_the_policy_goes_meanwhile() {
+async fn concurrent_policy_removal_aborts_recovery() {
     let (people, _) = people_with_secret().await;
     people.secret_policy("db", &deny_ann("*", "*")).await.unwrap();
     let backup = backup_and_delete(&people).await;

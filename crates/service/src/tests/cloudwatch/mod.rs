@@ -19,7 +19,7 @@ use super::support::world::{START, World, text};
 use crate::cloudwatch::{FilterLogEvents, PutMetricData};
 
 #[tokio::test]
-async fn old_points_lose_their_detail_and_keep_their_sum_until_they_end() {
+async fn downsampling_preserves_sums_until_expiry() {
     let world = World::new();
     let datum = |number: u32| MetricDatumInput {
         metric_name: text("orders"),
@@ -73,7 +73,7 @@ impl Writer for Page {
 }
 
 #[tokio::test]
-async fn a_crowded_trail_is_read_in_the_order_of_time_with_each_record_once() {
+async fn large_trail_is_read_in_order_without_duplicates() {
     let world = World::new();
     // Write more records than one search reads, both within one millisecond and spread over time.
     for number in 0..2_300 {

@@ -37,7 +37,7 @@ async fn count_twice(world: &World) {
 }
 
 #[tokio::test]
-async fn the_report_of_a_month_equals_an_independent_sum() {
+async fn monthly_report_matches_independent_sum() {
     let world = World::new();
     let old = now(&world);
     world.create("old", Some("value")).await.unwrap();

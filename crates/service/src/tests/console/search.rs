@@ -68,7 +68,7 @@ async fn each_filter_narrows_the_list() {
 }
 
 #[tokio::test]
-async fn dates_order_the_newest_first() {
+async fn dates_sort_newest_first() {
     let world = &world().await;
     let created = names(world, |input| input.sort_by = text("created")).await;
     assert_eq!(created, "prod/pay/card top prod/mail old/ftp prod/pay/db");
@@ -88,7 +88,7 @@ async fn folders_end_at_the_next_slash() {
 }
 
 #[tokio::test]
-async fn a_search_outside_the_limits_is_refused() {
+async fn search_beyond_limits_is_rejected() {
     let (world, none) = (World::new(), SearchSecretsInput::default);
     for (input, expected) in [
         (SearchSecretsInput { words: text("1 2 3 4 5 6 7 8 9"), ..none() }, ErrorCode::Validation),

@@ -79,7 +79,7 @@ pub(crate) async fn link(people: &People, maker: &Caller) -> impl Fn() -> SignIn
 }
 
 #[tokio::test]
-async fn a_login_profile_has_the_refusals_of_iam() {
+async fn login_profile_errors_match_iam() {
     let people = people();
     let get = async |user| {
         let found = people.world.read::<GetLoginProfile>(GetLoginProfileInput { user_name: text(user) }).await;
@@ -102,7 +102,7 @@ async fn a_login_profile_has_the_refusals_of_iam() {
 }
 
 #[tokio::test]
-async fn a_session_ends_when_it_is_idle_or_old_or_signed_out() {
+async fn session_expires_on_idle_age_or_sign_out() {
     let people = people();
     assert_eq!(code(sign_in(&people, access_key(b"wrong"), TIMES).await), Some(ErrorCode::UnrecognizedClient));
     let idle = sign_in(&people, access_key(USER_SECRET), TIMES).await.unwrap();
@@ -118,7 +118,7 @@ async fn a_session_ends_when_it_is_idle_or_old_or_signed_out() {
 }
 
 #[tokio::test]
-async fn a_session_ends_with_its_password() {
+async fn password_change_revokes_its_sessions() {
     let people = people();
     let (pipeline, root) = (&people.world.pipeline, &people.world.caller);
     give_password(&people, "ann", PASSWORD).await.unwrap();
@@ -139,7 +139,7 @@ async fn a_session_ends_with_its_password() {
 }
 
 #[tokio::test]
-async fn five_wrong_passwords_make_a_user_wait() {
+async fn five_wrong_passwords_trigger_lockout() {
     let people = people();
     give_password(&people, "ann", PASSWORD).await.unwrap();
     let unknown = sign_in(&people, password("nobody", PASSWORD), TIMES).await.unwrap_err();
@@ -151,7 +151,7 @@ async fn five_wrong_passwords_make_a_user_wait() {
 }
 
 #[tokio::test]
-async fn a_link_is_good_once_and_for_a_minute() {
+async fn link_is_single_use_and_expires() {
     let people = people();
     let (used, late) = (link(&people, &people.ann).await, link(&people, &people.ann).await);
     let browser = sign_in(&people, used(), TIMES).await.unwrap();
@@ -165,7 +165,7 @@ async fn a_link_is_good_once_and_for_a_minute() {
 }
 
 #[tokio::test]
-async fn a_switch_to_a_role_outlasts_neither_the_password_nor_the_first_session() {
+async fn switched_role_expires_with_password_or_session() {
     let people = people();
     let pipeline = &people.world.pipeline;
     people.change(put(people.role, r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#)).unwrap();
@@ -198,7 +198,7 @@ async fn a_switch_to_a_role_outlasts_neither_the_password_nor_the_first_session(
 }
 
 #[tokio::test]
-async fn a_user_who_has_used_too_many_links_shuts_out_nobody_else() {
+async fn link_quota_is_per_user() {
     let people = people();
     let by_link = async |maker| sign_in(&people, (link(&people, maker).await)(), TIMES).await;
     for _ in 0..limits::ENDED_SESSIONS_PER_HOLDER {

@@ -36,7 +36,7 @@ async fn sign_in_by_key(people: &People) -> Caller {
 }
 
 #[tokio::test]
-async fn explicit_deny_blocks_every_way_in() {
+async fn explicit_deny_blocks_every_sign_in_method() {
     let people = people();
     give_password(&people, "ann", PASSWORD).await.unwrap();
     let (open, earlier_link) = (sign_in_by_key(&people).await, link(&people, &people.ann).await);
@@ -103,7 +103,7 @@ async fn downgrade_revives_no_session_or_link() {
 }
 
 #[tokio::test]
-async fn previous_release_opens_only_tickets_of_level_2() {
+async fn previous_release_reads_only_level_2_tickets() {
     let people = people();
     for (level, is_readable) in [(3, false), (2, true)] {
         set_levels(&people, &[level]);
@@ -114,7 +114,7 @@ async fn previous_release_opens_only_tickets_of_level_2() {
 }
 
 #[tokio::test]
-async fn ticket_without_origin_is_revoked_with_any_key_of_its_user() {
+async fn legacy_ticket_is_revoked_with_any_user_key() {
     let people = people();
     set_levels(&people, &[2]);
     let (state, begun_on) = (people.world.state(), people.world.cluster.lock().next_index() - 1);

@@ -34,7 +34,7 @@ impl SignatureCheck for Counted {
 }
 
 #[tokio::test]
-async fn unknown_inactive_and_wrong_keys_take_the_same_work() {
+async fn all_invalid_keys_cost_the_same() {
     let people = People::new();
     let ask = async |id: &str| {
         let verified = Arc::new(AtomicUsize::new(0));
@@ -53,7 +53,7 @@ async fn unknown_inactive_and_wrong_keys_take_the_same_work() {
 }
 
 #[tokio::test]
-async fn the_secret_of_an_access_key_is_dropped_with_the_key() {
+async fn cached_secret_is_dropped_with_its_key() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.allow("*", "*");
@@ -67,7 +67,7 @@ async fn the_secret_of_an_access_key_is_dropped_with_the_key() {
 }
 
 #[tokio::test]
-async fn the_last_use_of_a_key_is_dated_to_the_hour() {
+async fn last_use_has_hourly_resolution() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.allow("*", "*");

@@ -39,7 +39,7 @@ fn signer(credentials: &Credentials) -> Caller {
 }
 
 #[tokio::test]
-async fn a_certificate_is_bound_by_who_may_speak_for_its_holder_and_acts_as_that_one() {
+async fn binding_requires_permission_on_its_principal() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.change(put(people.role, READ)).unwrap();
@@ -69,7 +69,7 @@ async fn a_certificate_is_bound_by_who_may_speak_for_its_holder_and_acts_as_that
 }
 
 #[tokio::test]
-async fn the_command_that_binds_a_certificate_can_be_pasted_into_a_shell() {
+async fn suggested_bind_command_is_shell_quoted() {
     let people = People::new();
     let nobody = caller(certificate("spiffe://corp/app?of='a'&b"), "us-east-1");
     let input = GetSecretValueInput { secret_id: text("db"), ..Default::default() };
@@ -79,7 +79,7 @@ async fn the_command_that_binds_a_certificate_can_be_pasted_into_a_shell() {
 }
 
 #[tokio::test]
-async fn sessions_end_on_both_fronts_with_the_binding_that_they_were_begun_by() {
+async fn unbinding_revokes_sessions_on_both_apis() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.allow("*", "*");
@@ -114,7 +114,7 @@ async fn sessions_end_on_both_fronts_with_the_binding_that_they_were_begun_by() 
 }
 
 #[tokio::test]
-async fn what_authenticates_root_is_changed_by_root_alone_and_never_to_nothing() {
+async fn root_bindings_are_protected() {
     const SECOND: &str = "spiffe://corp/second";
     let people = People::new();
     people.allow("*", "*");
@@ -130,7 +130,7 @@ async fn what_authenticates_root_is_changed_by_root_alone_and_never_to_nothing()
 }
 
 #[tokio::test]
-async fn a_binding_that_says_nothing_or_too_much_is_refused() {
+async fn incomplete_or_ambiguous_binding_is_rejected() {
     let people = People::new();
     let bind = async |input| people.world.write::<BindCertificate>(input).await.unwrap_err().code;
     let both = BindCertificateInput { user_name: text("ann"), ..to_role(APP, "app", Some("pod-1")) };

@@ -30,7 +30,7 @@ async fn explained(people: &People, input: ExplainDecisionInput) -> ExplainDecis
 }
 
 #[tokio::test]
-async fn an_explanation_comes_to_what_the_request_comes_to() {
+async fn explanation_matches_real_decision() {
     let people = People::new();
     for name in ["prod/db", "dev/db"] {
         people.world.create(name, Some("v")).await.unwrap();
@@ -64,7 +64,7 @@ async fn an_explanation_comes_to_what_the_request_comes_to() {
 }
 
 #[tokio::test]
-async fn an_explanation_names_the_statement_and_what_is_needed() {
+async fn explanation_names_statement_and_missing_permission() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     let told = explained(&people, ask(ANN, GET, Some("db"))).await;
@@ -92,7 +92,7 @@ async fn an_explanation_names_the_statement_and_what_is_needed() {
 }
 
 #[tokio::test]
-async fn a_secret_that_is_to_be_is_asked_about_with_its_suffix() {
+async fn new_secret_is_explained_with_arn_suffix() {
     let people = People::new();
     people.allow("secretsmanager:CreateSecret", "arn:aws:secretsmanager:*:*:secret:app/new-??????");
     let told = explained(&people, ask(ANN, "secretsmanager:CreateSecret", Some("app/new"))).await;
@@ -103,7 +103,7 @@ async fn a_secret_that_is_to_be_is_asked_about_with_its_suffix() {
 }
 
 #[tokio::test]
-async fn who_may_not_read_the_policies_is_not_told_what_they_come_to() {
+async fn explanation_requires_access_to_policies() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     let question = || ask(ANN, GET, Some("db"));
@@ -118,7 +118,7 @@ async fn who_may_not_read_the_policies_is_not_told_what_they_come_to() {
 }
 
 #[tokio::test]
-async fn what_belongs_to_another_account_is_not_explained() {
+async fn cross_account_resources_are_not_explained() {
     let people = People::new();
     for (action, resource) in [
         (GET, "arn:aws:secretsmanager:us-east-1:210987654321:secret:db-AbCdEf"),
@@ -132,7 +132,7 @@ async fn what_belongs_to_another_account_is_not_explained() {
 }
 
 #[tokio::test]
-async fn who_may_assume_a_role_is_for_its_trust_policy_too() {
+async fn assume_role_explanation_includes_trust_policy() {
     let people = People::new();
     let role = "arn:aws:iam::123456789012:role/app";
     let explained = async || explained(&people, ask(ANN, "sts:AssumeRole", Some(role))).await.decision;
@@ -145,7 +145,7 @@ async fn who_may_assume_a_role_is_for_its_trust_policy_too() {
 }
 
 #[tokio::test]
-async fn questions_about_nothing_are_refused() {
+async fn invalid_questions_are_rejected() {
     let people = People::new();
     for (input, code) in [
         (ask(ANN, "secretsmanager:Frobnicate", None), ErrorCode::InvalidInput),
@@ -161,7 +161,7 @@ async fn questions_about_nothing_are_refused() {
 }
 
 #[tokio::test]
-async fn a_large_simulation_leaves_the_thread_to_others_and_pages_go_on() {
+async fn large_simulation_yields_and_paginates() {
     let people = People::new();
     let turns = Arc::new(AtomicUsize::new(0));
     let counting = turns.clone();

@@ -55,7 +55,7 @@ async fn ask(
 }
 
 #[tokio::test]
-async fn a_thing_that_there_never_is_answers_as_on_aws_without_any() {
+async fn unsupported_resources_behave_like_empty_aws_account() {
     let people = People::new();
     let (world, root) = (&people.world, &people.world.caller);
     for (operation, named, expected) in [
@@ -113,7 +113,7 @@ async fn shown(world: &World, key: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn who_is_gone_is_shown_by_the_unique_id_and_who_was_renamed_by_the_new_name() {
+async fn policies_track_renamed_and_deleted_principals() {
     let world = World::new();
     let user = |name: &str| CreateUserInput { user_name: text(name), ..Default::default() };
     let anna = world.write::<CreateUser>(user("anna")).await.unwrap().user;
@@ -177,7 +177,7 @@ async fn who_is_gone_is_shown_by_the_unique_id_and_who_was_renamed_by_the_new_na
 }
 
 #[tokio::test]
-async fn tags_of_mfa_devices_change_and_are_listed() {
+async fn mfa_device_tags_are_updated_and_listed() {
     let world = World::new();
     let tag = |key: &str, value: &str| TagInput { key: text(key), value: text(value) };
     let device = CreateVirtualMFADeviceInput {
@@ -197,7 +197,7 @@ async fn tags_of_mfa_devices_change_and_are_listed() {
 }
 
 #[tokio::test]
-async fn the_condition_keys_of_policies_are_named_once() {
+async fn policy_condition_keys_are_deduplicated() {
     let world = World::new();
     let policy = |condition: &str, resource: &str| {
         format!(

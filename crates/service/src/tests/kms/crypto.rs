@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_ciphertext_opens_with_its_context_alone_and_nobody_is_told_what_was_wrong() {
+async fn decrypt_requires_context_and_fails_opaquely() {
     let world = World::new();
     let (key, other) = (new_key(&world).await, new_key(&world).await);
     let pairs = [("app", "orders"), ("stage", "prod")];
@@ -35,7 +35,7 @@ async fn a_ciphertext_opens_with_its_context_alone_and_nobody_is_told_what_was_w
 }
 
 #[tokio::test]
-async fn what_is_re_encrypted_opens_under_the_other_key() {
+async fn re_encrypt_moves_ciphertext_to_new_key() {
     let world = World::new();
     let (key, other) = (new_key(&world).await, new_key(&world).await);
     let blob = encrypt(&world, &key.key_id, &[]).await.unwrap();
@@ -48,7 +48,7 @@ async fn what_is_re_encrypted_opens_under_the_other_key() {
 }
 
 #[tokio::test]
-async fn a_data_key_is_what_its_ciphertext_holds() {
+async fn data_key_matches_its_ciphertext() {
     let world = World::new();
     let key = new_key(&world).await;
     for (spec, bytes, length) in [(Some("AES_256"), None, 32), (Some("AES_128"), None, 16), (None, Some(1_024), 1_024)]
@@ -72,7 +72,7 @@ async fn a_data_key_is_what_its_ciphertext_holds() {
 }
 
 #[tokio::test]
-async fn a_dry_run_changes_nothing_and_says_whether_it_would() {
+async fn dry_run_reports_outcome_without_effect() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
     let dry = |key: &str| EncryptInput {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn grants_are_listed_until_they_are_revoked_or_retired() {
+async fn grants_are_listed_until_revoked_or_retired() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
     let (token, first) = grant(&world, &key, Some("one"), false).await.unwrap();
@@ -37,7 +37,7 @@ async fn grants_are_listed_until_they_are_revoked_or_retired() {
 }
 
 #[tokio::test]
-async fn grants_are_filtered_by_who_has_them_and_by_id() {
+async fn grants_filter_by_grantee_and_id() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
     let of = async |number: usize| {
@@ -82,7 +82,7 @@ async fn grants_are_filtered_by_who_has_them_and_by_id() {
 }
 
 #[tokio::test]
-async fn those_who_may_retire_see_the_grants_of_their_region_alone() {
+async fn retirable_grants_are_listed_per_region() {
     let mut world = World::new();
     let key = new_key(&world).await.key_id;
     let made = grant(&world, &key, None, false).await.unwrap().1;
@@ -101,7 +101,7 @@ async fn those_who_may_retire_see_the_grants_of_their_region_alone() {
 }
 
 #[tokio::test]
-async fn constraints_of_grants_keep_to_the_bounds_of_aws() {
+async fn grant_constraints_follow_aws_limits() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
     let constrain = async |pairs: BTreeMap<String, String>| {

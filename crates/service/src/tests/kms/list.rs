@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn pages_of_keys_and_aliases_hold_each_once() {
+async fn key_and_alias_pages_have_no_duplicates() {
     let mut world = World::new();
     for number in 0..5 {
         let key = new_key(&world).await.key_id;
@@ -49,7 +49,7 @@ async fn pages_of_keys_and_aliases_hold_each_once() {
 }
 
 #[tokio::test]
-async fn aliases_are_unique_and_those_of_the_service_are_nobodys() {
+async fn aliases_are_unique_and_aws_prefix_is_reserved() {
     let world = World::new();
     let (key, other) = (new_key(&world).await.key_id, new_key(&world).await.key_id);
     name(&world, ALIAS, &key).await.unwrap();

@@ -11,7 +11,7 @@ use crate::tests::support::principals::{People, USER_KEY, denied, id};
 use crate::tests::support::world::text;
 
 #[tokio::test]
-async fn a_value_needs_its_key_too() {
+async fn secret_value_requires_key_access() {
     let people = People::new();
     let (_, key) = people.key(None).await;
     people.secret_under("db", &key).await;
@@ -47,7 +47,7 @@ async fn a_value_needs_its_key_too() {
 }
 
 #[tokio::test]
-async fn a_key_policy_is_the_root_of_authority_over_a_key() {
+async fn key_policy_overrides_identity_policies() {
     let people = People::new();
     let only_role = r#"{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::123456789012:role/app"},"Action":"kms:*","Resource":"*"}"#;
     let (id, _) = people.key(Some(only_role)).await;
@@ -64,7 +64,7 @@ async fn a_key_policy_is_the_root_of_authority_over_a_key() {
 }
 
 #[tokio::test]
-async fn a_grant_allows_what_it_says_to_whom_it_names() {
+async fn grant_covers_only_its_grantee_and_operations() {
     let people = People::new();
     let (key, _) = people.key(None).await;
     let encrypt = || EncryptInput {
@@ -104,7 +104,7 @@ async fn a_grant_allows_what_it_says_to_whom_it_names() {
 }
 
 #[tokio::test]
-async fn who_takes_the_name_of_another_takes_none_of_its_grants() {
+async fn reused_name_inherits_no_grants() {
     let people = People::new();
     let (key, _) = people.key(None).await;
     let grant = |user: &str| CreateGrantInput {
@@ -135,7 +135,7 @@ async fn who_takes_the_name_of_another_takes_none_of_its_grants() {
 }
 
 #[tokio::test]
-async fn nobody_grants_more_than_he_was_granted() {
+async fn grantee_cannot_delegate_more_than_granted() {
     let people = People::new();
     let (key, _) = people.key(None).await;
     let grant = |operations: &[&str]| CreateGrantInput {
@@ -152,7 +152,7 @@ async fn nobody_grants_more_than_he_was_granted() {
 
 /// A replica's key is used through Secrets Manager in the replica's region.
 #[tokio::test]
-async fn a_replicas_key_is_used_through_the_service_of_its_region() {
+async fn replica_key_uses_regional_via_service() {
     let mut people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.allow("secretsmanager:*", "*");

@@ -69,7 +69,7 @@ async fn reads(world: &mut World, at: &str) -> Vec<Option<ErrorCode>> {
 const SHUT: Option<ErrorCode> = Some(ErrorCode::DecryptionFailure);
 
 #[tokio::test]
-async fn a_disabled_key_stops_reads_in_its_region_only() {
+async fn disabled_key_blocks_only_its_region() {
     let (mut world, here, there) = replicated().await;
     world.put("s", &token("v4"), "v4", &[]).await.unwrap();
     for at in [HOME, ABROAD] {
@@ -89,7 +89,7 @@ async fn a_disabled_key_stops_reads_in_its_region_only() {
 }
 
 #[tokio::test]
-async fn a_secret_that_is_made_with_replicas_has_wraps_for_all_of_them() {
+async fn create_wraps_data_key_for_every_replica() {
     let mut world = world();
     let (here, there, far) = (new_key(&world).await, key_in(&mut world, ABROAD).await, key_in(&mut world, FAR).await);
     let to = |at: &str, key: &KeyMetadata| ReplicaRegionInput { region: text(at), kms_key_id: text(&key.arn) };
@@ -111,7 +111,7 @@ async fn a_secret_that_is_made_with_replicas_has_wraps_for_all_of_them() {
 }
 
 #[tokio::test]
-async fn a_promoted_replica_goes_by_its_own_key_alone() {
+async fn promoted_replica_uses_only_its_own_key() {
     let (mut world, here, there) = replicated().await;
     go(&mut world, ABROAD);
     promote(&world, "s").await.unwrap();
@@ -128,7 +128,7 @@ async fn a_promoted_replica_goes_by_its_own_key_alone() {
 }
 
 #[tokio::test]
-async fn another_key_for_the_primary_leaves_the_wraps_of_replicas_alone() {
+async fn primary_key_change_keeps_replica_wraps() {
     let (mut world, here, there) = replicated().await;
     let other = new_key(&world).await;
     move_to(&world, "s", &other.key_id).await.unwrap();
@@ -144,7 +144,7 @@ async fn another_key_for_the_primary_leaves_the_wraps_of_replicas_alone() {
 }
 
 #[tokio::test]
-async fn a_replica_whose_key_cannot_be_used_does_not_stop_writes_and_gets_its_wraps_later() {
+async fn unusable_replica_key_defers_wraps_not_writes() {
     let (mut world, here, there) = replicated().await;
     go(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
@@ -168,7 +168,7 @@ async fn a_replica_whose_key_cannot_be_used_does_not_stop_writes_and_gets_its_wr
 }
 
 #[tokio::test]
-async fn a_promotion_takes_along_what_can_be_had() {
+async fn promotion_adds_missing_wraps() {
     let (mut world, here, there) = replicated().await;
     go(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
@@ -198,7 +198,7 @@ async fn a_promotion_takes_along_what_can_be_had() {
 
 /// Otherwise the value would stay readable, through a further replica, after the promoted secret's key was disabled.
 #[tokio::test]
-async fn a_promoted_replica_needs_no_key_of_its_primary() {
+async fn promoted_replica_never_depends_on_primary_key() {
     let (mut world, here, there) = replicated().await;
     go(&mut world, ABROAD);
     disable(&world, &there.key_id).await.unwrap();
@@ -233,7 +233,7 @@ async fn a_promoted_replica_needs_no_key_of_its_primary() {
 }
 
 #[tokio::test]
-async fn a_replica_under_a_key_that_cannot_be_used_has_failed() {
+async fn replica_with_unusable_key_reports_failure() {
     let mut world = world();
     let there = key_in(&mut world, ABROAD).await;
     under(&world, "s", "").await.unwrap();
@@ -268,7 +268,7 @@ async fn status_of_replica(world: &World, key: &str) -> crate::secrets::messages
 
 /// Everything except the key comes from the primary.
 #[tokio::test]
-async fn a_replica_gets_another_key_in_its_own_region() {
+async fn replica_key_can_change_in_its_region() {
     let (mut world, _, there) = replicated().await;
     let other = key_in(&mut world, ABROAD).await;
     go(&mut world, ABROAD);
@@ -306,7 +306,7 @@ async fn a_replica_gets_another_key_in_its_own_region() {
 }
 
 #[tokio::test]
-async fn a_replica_does_not_give_up_what_it_alone_can_read() {
+async fn replica_key_change_never_loses_readable_versions() {
     let (mut world, here, there) = replicated().await;
     let other = key_in(&mut world, ABROAD).await;
     disable(&world, &here.key_id).await.unwrap();
@@ -321,7 +321,7 @@ async fn a_replica_does_not_give_up_what_it_alone_can_read() {
 }
 
 #[tokio::test]
-async fn a_replica_whose_key_is_gone_gets_another_and_reads_on() {
+async fn replica_recovers_from_deleted_key() {
     let (mut world, _, there) = replicated().await;
     let other = key_in(&mut world, ABROAD).await;
     go(&mut world, ABROAD);
@@ -334,7 +334,7 @@ async fn a_replica_whose_key_is_gone_gets_another_and_reads_on() {
 }
 
 #[tokio::test]
-async fn what_nobody_can_open_any_more_holds_no_replica_under_its_key() {
+async fn undecryptable_versions_do_not_block_replica_key_change() {
     let (mut world, here, _) = replicated().await;
     let (home, other) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
     disable(&world, &here.key_id).await.unwrap();
@@ -360,7 +360,7 @@ async fn what_nobody_can_open_any_more_holds_no_replica_under_its_key() {
 }
 
 #[tokio::test]
-async fn the_new_key_of_a_replica_shuts_what_had_no_wrap_when_it_came() {
+async fn new_replica_key_covers_versions_wrapped_later() {
     let (mut world, here, there) = replicated().await;
     let (home, other) = (new_key(&world).await, key_in(&mut world, ABROAD).await);
     move_to(&world, "s", &home.key_id).await.unwrap();
@@ -380,7 +380,7 @@ async fn the_new_key_of_a_replica_shuts_what_had_no_wrap_when_it_came() {
 }
 
 #[tokio::test]
-async fn a_replica_keeps_its_key_when_its_primary_is_damaged() {
+async fn replica_keeps_key_if_primary_is_corrupt() {
     let (mut world, ..) = replicated().await;
     let other = key_in(&mut world, ABROAD).await;
     let damaged = |value: state::SealedValue| state::SealedValue { wrapped_key: (*b"damaged").into(), ..value };
@@ -399,7 +399,7 @@ async fn a_replica_keeps_its_key_when_its_primary_is_damaged() {
 }
 
 #[tokio::test]
-async fn a_value_that_meets_a_new_replica_is_sealed_for_it_too() {
+async fn concurrent_write_is_wrapped_for_new_replica() {
     let (mut world, here, _) = replicated().await;
     let target = world.state().secrets_from(state::SecretUid(0)).last().unwrap().arn.clone();
     world.before_next_proposal(move |replication| {
@@ -423,7 +423,7 @@ async fn a_value_that_meets_a_new_replica_is_sealed_for_it_too() {
 }
 
 #[tokio::test]
-async fn the_data_keys_of_replicas_are_wrapped_anew_after_a_rotation_of_their_key() {
+async fn key_rotation_rewraps_replica_data_keys() {
     let (mut world, here, there) = replicated().await;
     let materials = |world: &World| {
         let state = world.state();
@@ -443,7 +443,7 @@ async fn the_data_keys_of_replicas_are_wrapped_anew_after_a_rotation_of_their_ke
 }
 
 #[tokio::test]
-async fn a_region_without_a_default_key_gets_one_with_its_first_replica() {
+async fn first_replica_creates_default_key() {
     let mut world = world();
     world.cluster.lock().rewrite(|record| match record {
         state::Record::EncryptionKey(key) => state::Record::EncryptionKey(std::sync::Arc::new(state::EncryptionKey {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn new_material_encrypts_and_old_material_decrypts_for_ever() {
+async fn old_material_still_decrypts_after_rotation() {
     let world = World::new();
     let key = new_key(&world).await;
     let old = encrypt(&world, &key.key_id, &[]).await.unwrap();
@@ -29,7 +29,7 @@ async fn new_material_encrypts_and_old_material_decrypts_for_ever() {
 }
 
 #[tokio::test]
-async fn a_key_rotates_by_itself_when_its_period_is_over() {
+async fn key_rotates_automatically_after_its_period() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
     let input = EnableKeyRotationInput { key_id: text(&key), rotation_period_in_days: Some(90) };
@@ -59,7 +59,7 @@ async fn a_key_rotates_by_itself_when_its_period_is_over() {
 }
 
 #[tokio::test]
-async fn a_rotation_is_followed_by_a_rewrap_that_goes_on_where_it_was() {
+async fn rewrap_after_rotation_is_resumable() {
     const SECRETS: usize = 600;
     let world = World::new();
     let key = new_key(&world).await;

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_disabled_key_is_refused_on_a_node_that_lags_behind() {
+async fn lagging_node_rejects_disabled_key() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
     under(&world, "s", &key).await.unwrap();
@@ -25,7 +25,7 @@ async fn a_disabled_key_is_refused_on_a_node_that_lags_behind() {
 }
 
 #[tokio::test]
-async fn a_secret_goes_by_the_state_of_its_key() {
+async fn secret_access_follows_key_state() {
     let world = World::new();
     let key = new_key(&world).await;
     name(&world, ALIAS, &key.key_id).await.unwrap();
@@ -74,7 +74,7 @@ async fn a_secret_goes_by_the_state_of_its_key() {
 }
 
 #[tokio::test]
-async fn a_secret_that_changes_its_key_needs_the_old_one_no_more() {
+async fn key_change_frees_secret_from_old_key() {
     let world = World::new();
     let (old, new) = (new_key(&world).await, new_key(&world).await);
     under(&world, "s", &old.key_id).await.unwrap();
@@ -102,7 +102,7 @@ async fn a_secret_that_changes_its_key_needs_the_old_one_no_more() {
 }
 
 #[tokio::test]
-async fn a_secret_leaves_a_key_that_cannot_be_used_with_a_new_value_only() {
+async fn leaving_unusable_key_requires_new_value() {
     let world = World::new();
     let (old, new) = (new_key(&world).await, new_key(&world).await);
     under(&world, "s", &old.key_id).await.unwrap();
@@ -135,7 +135,7 @@ async fn a_secret_leaves_a_key_that_cannot_be_used_with_a_new_value_only() {
 }
 
 #[tokio::test]
-async fn a_version_that_cannot_be_opened_keeps_no_other_under_its_key() {
+async fn undecryptable_version_does_not_block_rewrapping_others() {
     for is_gone in [false, true] {
         let world = World::new();
         let (shut, old, new) = (new_key(&world).await, new_key(&world).await, new_key(&world).await);
@@ -167,7 +167,7 @@ async fn a_version_that_cannot_be_opened_keeps_no_other_under_its_key() {
 }
 
 #[tokio::test]
-async fn a_value_that_meets_a_change_of_the_secrets_key_is_sealed_again_under_the_new_one() {
+async fn concurrent_key_change_reencrypts_written_value() {
     let world = World::new();
     let (old, new) = (new_key(&world).await, new_key(&world).await);
     under(&world, "s", &old.key_id).await.unwrap();
@@ -194,7 +194,7 @@ async fn a_value_that_meets_a_change_of_the_secrets_key_is_sealed_again_under_th
 }
 
 #[tokio::test]
-async fn a_region_without_a_default_key_gets_one_with_its_first_secret() {
+async fn first_secret_creates_default_key() {
     let world = World::new();
     world.cluster.lock().rewrite(|record| match record {
         state::Record::EncryptionKey(key) => state::Record::EncryptionKey(std::sync::Arc::new(state::EncryptionKey {
@@ -215,7 +215,7 @@ async fn a_region_without_a_default_key_gets_one_with_its_first_secret() {
 }
 
 #[tokio::test]
-async fn an_alias_that_moved_meanwhile_is_looked_up_again() {
+async fn concurrently_moved_alias_is_resolved_again() {
     let world = World::new();
     let (old, new) = (new_key(&world).await, new_key(&world).await);
     name(&world, ALIAS, &old.key_id).await.unwrap();
@@ -236,7 +236,7 @@ async fn an_alias_that_moved_meanwhile_is_looked_up_again() {
 }
 
 #[tokio::test]
-async fn opened_material_goes_when_its_key_may_not_be_used_any_more() {
+async fn unusable_key_is_evicted_from_cache() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
     let blob = encrypt(&world, &key, &[]).await.unwrap();

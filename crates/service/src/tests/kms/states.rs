@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_key_is_what_it_was_made_to_be() {
+async fn created_key_has_requested_metadata() {
     let world = World::new();
     let input = CreateKeyInput {
         description: text("for tests"),
@@ -39,7 +39,7 @@ async fn a_key_is_what_it_was_made_to_be() {
 }
 
 #[tokio::test]
-async fn a_key_is_of_one_region() {
+async fn key_is_regional() {
     let mut world = World::new();
     let key = new_key(&world).await;
     world.caller.region = region("eu-central-1");
@@ -49,7 +49,7 @@ async fn a_key_is_of_one_region() {
 
 /// Each row is `(operation, [enabled, disabled, pending deletion])`.
 #[tokio::test]
-async fn operations_keep_to_the_table_of_key_states() {
+async fn operations_follow_key_state_table() {
     const OK: Option<ErrorCode> = None;
     const DISABLED: Option<ErrorCode> = Some(ErrorCode::Disabled);
     const STATE: Option<ErrorCode> = Some(ErrorCode::KmsInvalidState);
@@ -179,7 +179,7 @@ async fn operations_keep_to_the_table_of_key_states() {
 }
 
 #[tokio::test]
-async fn a_key_whose_deletion_is_cancelled_is_disabled() {
+async fn cancelled_deletion_leaves_key_disabled() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
     schedule(&world, &key).await.unwrap();
@@ -193,7 +193,7 @@ async fn a_key_whose_deletion_is_cancelled_is_disabled() {
 }
 
 #[tokio::test]
-async fn the_services_own_key_is_used_through_it_alone() {
+async fn aws_managed_key_rejects_direct_use() {
     let world = World::new();
     let own = metadata(&world, "alias/aws/secretsmanager").await.unwrap();
     assert_eq!(own.key_manager, "AWS");
@@ -209,7 +209,7 @@ async fn the_services_own_key_is_used_through_it_alone() {
 }
 
 #[tokio::test]
-async fn a_policy_that_locks_out_its_author_is_refused_unless_asked_for() {
+async fn lockout_policy_requires_bypass_flag() {
     let world = World::new();
     let key = new_key(&world).await.key_id;
     let names = ListKeyPoliciesInput { key_id: text(&key), ..Default::default() };

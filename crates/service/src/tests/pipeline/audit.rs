@@ -69,7 +69,7 @@ fn shown(text: &str) -> Value {
 }
 
 #[tokio::test]
-async fn without_a_record_no_value_leaves_and_nothing_is_changed() {
+async fn failed_audit_blocks_reads_and_writes() {
     let mut world = World::new();
     world.create("db", Some("one")).await.unwrap();
     let full = Arc::new(Full { is_known: AtomicBool::new(true) });
@@ -141,7 +141,7 @@ fn on_disk(dir: &Path, world: &World) -> NodeTrail {
 }
 
 #[tokio::test]
-async fn a_read_that_a_crash_cut_off_has_one_record_with_its_caller_and_its_secret() {
+async fn read_interrupted_by_crash_is_audited_once() {
     let (dir, mut people) = (tempfile::tempdir().unwrap(), People::new());
     people.world.create("prod/db", Some("one")).await.unwrap();
     people.allow("secretsmanager:GetSecretValue", "*");
@@ -179,7 +179,7 @@ async fn a_read_that_a_crash_cut_off_has_one_record_with_its_caller_and_its_secr
 }
 
 #[tokio::test]
-async fn a_record_says_who_has_read_which_version_of_what_and_why() {
+async fn read_record_has_caller_version_and_decision() {
     let people = People::new();
     people.world.create("prod/db", Some("one")).await.unwrap();
     people.allow("secretsmanager:GetSecretValue", "*");
@@ -208,7 +208,7 @@ async fn a_record_says_who_has_read_which_version_of_what_and_why() {
 }
 
 #[tokio::test]
-async fn a_change_is_recorded_with_what_it_made_and_without_the_value() {
+async fn write_record_has_result_but_no_value() {
     let world = World::new();
     let arn = world.create("db", Some("hunter2")).await.unwrap().arn;
     let record = last(&world);
@@ -221,7 +221,7 @@ async fn a_change_is_recorded_with_what_it_made_and_without_the_value() {
 }
 
 #[tokio::test]
-async fn the_deletion_of_versions_has_events_of_its_own() {
+async fn version_deletion_emits_service_events() {
     let world = World::new();
     world.create("db", Some("one")).await.unwrap();
     // Only the start and the cancellation of a deletion emit an event; repeated requests do not.
@@ -241,7 +241,7 @@ async fn the_deletion_of_versions_has_events_of_its_own() {
 }
 
 #[tokio::test]
-async fn each_secret_of_a_batch_is_found_by_itself() {
+async fn batch_is_searchable_by_each_secret() {
     let world = World::new();
     world.create("a", Some("one")).await.unwrap();
     let ids = Some(vec!["a".to_owned(), "missing".to_owned()]);
@@ -259,7 +259,7 @@ async fn each_secret_of_a_batch_is_found_by_itself() {
 }
 
 #[tokio::test]
-async fn the_records_of_a_batch_have_the_decision_on_each_secret() {
+async fn batch_records_have_per_secret_decisions() {
     let people = People::new();
     for name in ["prod/db", "test/db"] {
         people.world.create(name, Some("one")).await.unwrap();
@@ -287,7 +287,7 @@ async fn the_records_of_a_batch_have_the_decision_on_each_secret() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_not_read_is_recorded_by_its_operation() {
+async fn unparsable_request_is_recorded_under_its_operation() {
     let mut world = World::new();
     let error = ApiError::from(ErrorCode::Serialization);
     world
@@ -303,7 +303,7 @@ async fn a_request_that_is_not_read_is_recorded_by_its_operation() {
 }
 
 #[tokio::test]
-async fn who_has_proved_nothing_is_recorded_as_given_and_shown_to_the_owner_of_the_key() {
+async fn failed_authentication_is_visible_to_key_owner() {
     let mut world = World::new();
     for (id, secret) in [(ACCESS_KEY, &b"wrong"[..]), ("AKIAOTHER", ACCESS_KEY_SECRET)] {
         world.caller = caller(signed(id, secret), "us-east-1");
@@ -316,7 +316,7 @@ async fn who_has_proved_nothing_is_recorded_as_given_and_shown_to_the_owner_of_t
 }
 
 #[tokio::test]
-async fn records_are_found_by_the_attributes_of_cloudtrail() {
+async fn lookup_supports_cloudtrail_attributes() {
     let people = People::new();
     people.world.create("db", Some("one")).await.unwrap();
     people.allow("secretsmanager:GetSecretValue", "*");
@@ -389,7 +389,7 @@ fn by(key: &str, value: &str) -> Option<Vec<LookupAttributeInput>> {
 }
 
 #[tokio::test]
-async fn pages_of_events_stay_in_place_while_new_ones_are_written() {
+async fn event_pages_are_stable_under_writes() {
     let people = People::new();
     people.allow_all(r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#);
     for _ in 0..120 {
@@ -417,7 +417,7 @@ async fn pages_of_events_stay_in_place_while_new_ones_are_written() {
 }
 
 #[tokio::test]
-async fn a_lookup_is_refused_in_the_words_of_cloudtrail() {
+async fn invalid_lookup_returns_cloudtrail_errors() {
     let people = People::new();
     people.allow_all(r#"{"Effect":"Allow","Action":"*","Resource":"*"}"#);
     for _ in 0..2 {
@@ -452,7 +452,7 @@ async fn a_lookup_is_refused_in_the_words_of_cloudtrail() {
 }
 
 #[tokio::test]
-async fn only_operators_find_the_events_of_all_accounts() {
+async fn only_operators_search_all_accounts() {
     let people = People::new();
     people.allow("cloudtrail:*", "*");
     let search = |all_accounts| SearchEventsInput { all_accounts: Some(all_accounts), ..Default::default() };

@@ -60,7 +60,7 @@ async fn denied_record(world: &World, operation: &'static Operation, value: &str
 }
 
 #[tokio::test]
-async fn every_operation_names_its_resource_or_declares_none() {
+async fn every_operation_names_or_waives_its_resource() {
     let (world, mut unnamed) = (World::new(), Vec::new());
     for operation in OPERATIONS {
         let action = action_of(operation).name();
@@ -83,7 +83,7 @@ async fn every_operation_names_its_resource_or_declares_none() {
 }
 
 #[tokio::test]
-async fn naming_a_foreign_resource_writes_nothing_to_its_owner() {
+async fn naming_foreign_resource_skips_owner_trail() {
     let world = World::new();
     for operation in OPERATIONS.iter().chain(ABSENT) {
         let record = denied_record(&world, operation, "arn:aws:iam::210987654321:role/victim").await;
@@ -119,7 +119,7 @@ async fn padded_policy_is_recorded_with_its_statements() {
 }
 
 #[tokio::test]
-async fn client_authority_is_recorded_by_fingerprint_and_subject() {
+async fn client_ca_record_has_fingerprint_and_subject() {
     let people = People::new();
     let authority = CertificateAuthority::create("Intruder CA", SystemTime::now()).unwrap();
     let pem = authority.to_pem().0;
@@ -132,7 +132,7 @@ async fn client_authority_is_recorded_by_fingerprint_and_subject() {
 }
 
 #[tokio::test]
-async fn subscription_is_recorded_with_the_host_and_without_the_token() {
+async fn subscription_record_has_host_but_no_token() {
     let world = World::new();
     let input = SubscribeInput {
         topic_arn: text("arn:aws:sns:us-east-1:123456789012:alerts"),
@@ -148,7 +148,7 @@ async fn subscription_is_recorded_with_the_host_and_without_the_token() {
 }
 
 #[tokio::test]
-async fn request_on_several_resources_names_each_once() {
+async fn multi_resource_record_names_each_once() {
     let people = People::new();
     let policy_arn = text("arn:aws:iam::aws:policy/AdministratorAccess");
     people.write::<AttachUserPolicy>(AttachUserPolicyInput { user_name: text("ann"), policy_arn }).await.unwrap_err();

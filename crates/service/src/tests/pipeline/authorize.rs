@@ -27,7 +27,7 @@ use crate::tests::support::world::{caller, signed, text, token};
 const FUNCTION: &str = "arn:aws:lambda:us-east-1:123456789012:function:rotate";
 
 #[tokio::test]
-async fn without_a_policy_nothing_is_allowed_and_the_denial_is_in_the_words_of_aws() {
+async fn default_deny_uses_aws_message() {
     let people = People::new();
     people.world.create("prod/db", Some("v")).await.unwrap();
     assert_eq!(
@@ -47,7 +47,7 @@ async fn without_a_policy_nothing_is_allowed_and_the_denial_is_in_the_words_of_a
 }
 
 #[tokio::test]
-async fn nobody_gets_a_name_or_a_path_that_the_caller_may_not_change() {
+async fn rename_requires_permission_on_new_arn() {
     let people = People::new();
     let new = CreateGroupInput { group_name: text("dev"), ..Default::default() };
     people.world.write::<CreateGroup>(new).await.unwrap();
@@ -76,7 +76,7 @@ async fn nobody_gets_a_name_or_a_path_that_the_caller_may_not_change() {
 }
 
 #[tokio::test]
-async fn who_may_not_see_a_secret_is_not_told_whether_it_is_there() {
+async fn denial_does_not_reveal_existence() {
     let people = People::new();
     people.world.create("there", Some("v")).await.unwrap();
     let arn = |name: &str| format!("arn:aws:secretsmanager:us-east-1:123456789012:secret:{name}");
@@ -94,7 +94,7 @@ async fn who_may_not_see_a_secret_is_not_told_whether_it_is_there() {
 }
 
 #[tokio::test]
-async fn what_is_authorized_is_what_is_acted_on() {
+async fn authorized_resource_is_the_one_accessed() {
     let people = People::new();
     for name in ["app/a", "app/A", "app/a.", "app//a", "other"] {
         people.world.create(name, Some("v")).await.unwrap();
@@ -131,7 +131,7 @@ async fn what_is_authorized_is_what_is_acted_on() {
 }
 
 #[tokio::test]
-async fn listings_need_a_statement_on_everything() {
+async fn listing_requires_wildcard_resource() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.allow("secretsmanager:*", "arn:aws:secretsmanager:us-east-1:123456789012:secret:*");
@@ -144,7 +144,7 @@ async fn listings_need_a_statement_on_everything() {
 }
 
 #[tokio::test]
-async fn a_batch_reads_what_the_caller_may_read_and_says_why_not_of_the_rest() {
+async fn batch_returns_allowed_secrets_and_reports_denials() {
     let people = People::new();
     for name in ["mine", "yours"] {
         people.world.create(name, Some("v")).await.unwrap();
@@ -338,7 +338,7 @@ conditions! {
 }
 
 #[tokio::test]
-async fn a_secrets_policy_gives_and_takes_beside_those_of_the_caller() {
+async fn resource_policy_combines_with_identity_policy() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     let ann = r#"{"AWS":"arn:aws:iam::123456789012:user/ann"}"#;
@@ -371,7 +371,7 @@ async fn a_secrets_policy_gives_and_takes_beside_those_of_the_caller() {
 }
 
 #[tokio::test]
-async fn nobody_gives_a_secret_a_policy_that_shuts_himself_out() {
+async fn self_lockout_resource_policy_is_rejected() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.allow("secretsmanager:*", "*");
@@ -383,7 +383,7 @@ async fn nobody_gives_a_secret_a_policy_that_shuts_himself_out() {
 }
 
 #[tokio::test]
-async fn a_boundary_limits_and_gives_nothing() {
+async fn permissions_boundary_limits_but_never_grants() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.allow("secretsmanager:*", "*");
@@ -399,7 +399,7 @@ async fn a_boundary_limits_and_gives_nothing() {
 }
 
 #[tokio::test]
-async fn nothing_is_written_on_a_permission_that_is_gone() {
+async fn write_fails_after_concurrent_revocation() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     let user = people.user;
@@ -438,7 +438,7 @@ async fn nothing_is_written_on_a_permission_that_is_gone() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_behind_reads_nothing_on_a_permission_that_is_gone() {
+async fn lagging_node_denies_revoked_read() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people.allow("secretsmanager:*", "*");
@@ -451,7 +451,7 @@ async fn a_node_that_is_behind_reads_nothing_on_a_permission_that_is_gone() {
 }
 
 #[tokio::test]
-async fn filters_of_a_batch_need_the_permission_to_list() {
+async fn batch_filters_require_list_permission() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     let filter = crate::secrets::messages::FilterInput { key: text("name"), values: Some(vec!["d".to_owned()]) };
@@ -465,7 +465,7 @@ async fn filters_of_a_batch_need_the_permission_to_list() {
 }
 
 #[tokio::test]
-async fn a_certificate_acts_as_the_role_that_it_is_bound_to() {
+async fn certificate_acts_as_bound_role() {
     let people = People::new();
     people.world.create("db", Some("v")).await.unwrap();
     people
@@ -497,7 +497,7 @@ fn certificate(uri: &str) -> Credential {
 }
 
 #[tokio::test]
-async fn keys_of_access_that_are_unknown_inactive_or_wrong() {
+async fn unknown_inactive_or_wrong_access_keys_are_rejected() {
     let people = People::new();
     people.allow("*", "*");
     people.world.create("db", Some("v")).await.unwrap();
@@ -519,7 +519,7 @@ async fn keys_of_access_that_are_unknown_inactive_or_wrong() {
 
 /// A request's side effect needs its own permission.
 #[tokio::test]
-async fn who_makes_something_with_tags_may_tag_it() {
+async fn create_with_tags_requires_tag_permission() {
     let people = People::new();
     let made = async |people: &People, tags: Option<Vec<TagInput>>| {
         let trust = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"123456789012"},"Action":"sts:AssumeRole"}}"#;
@@ -578,7 +578,7 @@ async fn who_makes_something_with_tags_may_tag_it() {
 }
 
 #[tokio::test]
-async fn a_secret_is_not_made_in_a_region_where_its_maker_may_not_replicate_or_delete() {
+async fn create_with_replicas_is_authorized_per_region() {
     let mut people = People::new();
     let here = std::mem::replace(&mut people.world.caller.region, crate::tests::support::world::region("eu-central-1"));
     people.world.create("db", Some("theirs")).await.unwrap();

@@ -30,7 +30,7 @@ async fn of_the_blue_team() -> (People, impl Fn(&str) -> Command) {
 }
 
 #[tokio::test]
-async fn nothing_is_written_on_a_tag_that_is_gone() {
+async fn removed_tag_does_not_authorize_write() {
     let (people, tag) = of_the_blue_team().await;
     people.put_value("db", "second").await.unwrap();
     let red = tag("red");
@@ -45,7 +45,7 @@ async fn nothing_is_written_on_a_tag_that_is_gone() {
 }
 
 #[tokio::test]
-async fn a_stale_read_is_not_allowed_by_a_tag_that_is_gone() {
+async fn removed_tag_does_not_authorize_stale_read() {
     let (mut people, tag) = of_the_blue_team().await;
     people.world.pipeline.relaxed_reads =
         RelaxedReads { lease: false, stale_max_age: Some(Duration::from_secs(3_600)) };
@@ -57,7 +57,7 @@ async fn a_stale_read_is_not_allowed_by_a_tag_that_is_gone() {
 }
 
 #[tokio::test]
-async fn nor_does_it_pass_by_what_the_secret_itself_denies() {
+async fn stale_read_respects_resource_policy_deny() {
     let (mut people, tag) = of_the_blue_team().await;
     let secret_id = people.world.describe("db").await.unwrap().arn;
     people.allow_all(r#"{"Effect":"Allow","Action":["secretsmanager:*","conclave:*"],"Resource":"*"}"#);
@@ -84,7 +84,7 @@ async fn nor_does_it_pass_by_what_the_secret_itself_denies() {
 
 /// Key aliases are tracked for conditions in the same way as tags.
 #[tokio::test]
-async fn nothing_is_written_under_a_key_whose_new_alias_closes_it() {
+async fn new_key_alias_can_deny_write() {
     let people = People::new();
     let (key, _) = people.key(None).await;
     people.secret_under("db", &key).await;
@@ -100,7 +100,7 @@ async fn nothing_is_written_under_a_key_whose_new_alias_closes_it() {
 }
 
 #[tokio::test]
-async fn nobody_tags_a_secret_out_of_his_own_reach() {
+async fn tagging_cannot_remove_own_access() {
     let (people, _) = of_the_blue_team().await;
     let tag = async |key: &str, value: &str| {
         let tags = Some(vec![TagInput { key: text(key), value: text(value) }]);

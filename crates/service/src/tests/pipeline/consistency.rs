@@ -51,7 +51,7 @@ async fn value(world: &World) -> Result<(Vec<u8>, Option<Duration>), ApiError> {
 }
 
 #[tokio::test]
-async fn what_is_not_switched_on_is_refused_and_says_so() {
+async fn disabled_read_mode_is_rejected_with_config_key() {
     for (consistency, key) in [("stale", "stale_max_age_ms"), (STALE, "stale_max_age_ms"), ("lease", "lease")] {
         let mut world = behind(consistency).await;
         let error = value(&world).await.unwrap_err();
@@ -67,7 +67,7 @@ async fn what_is_not_switched_on_is_refused_and_says_so() {
 }
 
 #[tokio::test]
-async fn a_stale_read_shows_older_data_and_how_old() {
+async fn stale_read_returns_old_data_with_age() {
     let mut world = behind(STALE).await;
     world.pipeline.relaxed_reads = switched_on();
     assert_eq!(value(&world).await.unwrap(), (b"old".to_vec(), Some(AGE)));
@@ -76,7 +76,7 @@ async fn a_stale_read_shows_older_data_and_how_old() {
 }
 
 #[tokio::test]
-async fn a_bound_above_the_nodes_own_counts_as_that_one() {
+async fn max_age_is_capped_by_node_config() {
     for consistency in ["stale", STALE] {
         let mut world = behind(consistency).await;
         world.pipeline.relaxed_reads = RelaxedReads { lease: false, stale_max_age: Some(AGE / 2) };
@@ -85,7 +85,7 @@ async fn a_bound_above_the_nodes_own_counts_as_that_one() {
 }
 
 #[tokio::test]
-async fn without_being_asked_or_under_a_lease_a_read_is_linearizable() {
+async fn default_and_lease_reads_are_linearizable() {
     for consistency in [None, Some("linearizable"), Some("lease")] {
         let mut world = behind("stale").await;
         world.pipeline.relaxed_reads = switched_on();
@@ -95,7 +95,7 @@ async fn without_being_asked_or_under_a_lease_a_read_is_linearizable() {
 }
 
 #[tokio::test]
-async fn an_unknown_consistency_is_told_to_whoever_is_known() {
+async fn invalid_consistency_is_reported_after_authentication() {
     let mut world = behind("eventual").await;
     world.pipeline.relaxed_reads = switched_on();
     let error = value(&world).await.unwrap_err();
@@ -109,7 +109,7 @@ async fn an_unknown_consistency_is_told_to_whoever_is_known() {
 }
 
 #[tokio::test]
-async fn every_read_of_secrets_may_be_stale_and_nothing_else() {
+async fn only_secret_reads_can_be_stale() {
     let mut world = behind(STALE).await;
     world.pipeline.relaxed_reads = switched_on();
     let described = answer::<DescribeSecret>(&world, DescribeSecretInput { secret_id: secret_id() }).await.unwrap();
@@ -130,7 +130,7 @@ async fn every_read_of_secrets_may_be_stale_and_nothing_else() {
 
 /// The caller has been deleted in the meantime.
 #[tokio::test]
-async fn no_stale_read_is_served_to_whom_it_would_not_be_served_now() {
+async fn stale_read_is_denied_to_revoked_caller() {
     let mut world = behind(STALE).await;
     world.pipeline.relaxed_reads = switched_on();
     value(&world).await.unwrap();
@@ -145,7 +145,7 @@ async fn no_stale_read_is_served_to_whom_it_would_not_be_served_now() {
 }
 
 #[tokio::test]
-async fn relaxed_reads_need_a_permission_of_their_own() {
+async fn relaxed_reads_need_their_own_permission() {
     for (consistency, action) in [(STALE, "conclave:StaleRead"), ("lease", "conclave:LeaseRead")] {
         let mut world = behind(consistency).await;
         world.pipeline.relaxed_reads = switched_on();

@@ -29,7 +29,7 @@ fn force_delete(arn: &SecretArn) -> Command {
 }
 
 #[tokio::test]
-async fn certificates_and_signatures_open_the_same_account() {
+async fn certificate_and_signature_reach_same_account() {
     let mut world = World::new();
     world.create("s", Some("one")).await.unwrap();
     world.caller = caller(signed(ACCESS_KEY, ACCESS_KEY_SECRET), "us-east-1");
@@ -40,7 +40,7 @@ async fn certificates_and_signatures_open_the_same_account() {
 }
 
 #[tokio::test]
-async fn who_is_not_known_does_not_come_in() {
+async fn unknown_callers_are_rejected() {
     let mut world = World::new();
     let cases = [
         (certificate("urn:conclave:user/other"), ErrorCode::UnrecognizedClient),
@@ -59,7 +59,7 @@ async fn who_is_not_known_does_not_come_in() {
 }
 
 #[tokio::test]
-async fn before_there_is_a_root_callers_are_told_to_try_again() {
+async fn requests_before_bootstrap_are_retryable() {
     let mut world = World::without_bootstrap();
     for credential in [certificate(ROOT_URI), signed(ACCESS_KEY, ACCESS_KEY_SECRET)] {
         world.caller = caller(credential, "us-east-1");
@@ -70,7 +70,7 @@ async fn before_there_is_a_root_callers_are_told_to_try_again() {
 }
 
 #[tokio::test]
-async fn regions_that_are_not_served_are_refused() {
+async fn unserved_regions_are_rejected() {
     let mut world = World::new();
     world.caller = caller(signed(ACCESS_KEY, ACCESS_KEY_SECRET), "mars-north-1");
     assert_eq!(world.get("s").await.unwrap_err().code, ErrorCode::InvalidSignature);
@@ -81,7 +81,7 @@ async fn regions_that_are_not_served_are_refused() {
 }
 
 #[tokio::test]
-async fn a_principal_without_permission_does_not_learn_what_exists() {
+async fn denial_does_not_reveal_existence() {
     let mut world = World::new();
     world.create("s", Some("one")).await.unwrap();
     world.cluster.lock().commit(powerless_user(user_id())).unwrap();
@@ -106,7 +106,7 @@ async fn a_principal_without_permission_does_not_learn_what_exists() {
 }
 
 #[tokio::test]
-async fn a_node_that_lags_serves_what_is_newer_than_its_state() {
+async fn lagging_node_serves_current_state() {
     let mut world = World::without_bootstrap();
     world.lag();
     // Root, the keys and a secret are all committed through other nodes.
@@ -124,7 +124,7 @@ async fn a_node_that_lags_serves_what_is_newer_than_its_state() {
 }
 
 #[tokio::test]
-async fn a_node_that_lags_does_not_refuse_for_it() {
+async fn lagging_node_does_not_reject_valid_writes() {
     let world = World::new();
     let arn = world.create("s", Some("one")).await.unwrap().arn;
     world.delete("s", None).await.unwrap();
@@ -140,7 +140,7 @@ async fn a_node_that_lags_does_not_refuse_for_it() {
 }
 
 #[tokio::test]
-async fn a_forced_deletion_of_nothing_is_answered_past_the_barrier_only() {
+async fn forced_delete_waits_for_read_barrier() {
     let world = World::new();
     world.lag();
     world.cluster.lock().commit(bare_secret("s")).unwrap();
@@ -149,7 +149,7 @@ async fn a_forced_deletion_of_nothing_is_answered_past_the_barrier_only() {
 }
 
 #[tokio::test]
-async fn what_changed_since_the_plan_is_planned_again() {
+async fn conflicting_write_is_replanned() {
     let world = World::new();
     let old = world.create("s", Some("one")).await.unwrap().arn;
     let deleted = old.clone();
@@ -171,7 +171,7 @@ async fn what_changed_since_the_plan_is_planned_again() {
 }
 
 #[tokio::test]
-async fn planning_again_has_an_end() {
+async fn replanning_is_bounded() {
     let world = World::new();
     world.create("s", Some("one")).await.unwrap();
     for _ in 0..limits::DECISIONS_PER_REQUEST {
@@ -198,7 +198,7 @@ fn touch_root(record: Record, index: u64) -> Record {
 }
 
 #[tokio::test]
-async fn a_changed_access_key_cannot_write_under_its_old_secret() {
+async fn changed_access_key_rejects_old_secret() {
     let mut world = World::new();
     world.create("s", Some("one")).await.unwrap();
     world.caller = caller(signed(ACCESS_KEY, ACCESS_KEY_SECRET), "us-east-1");
@@ -225,7 +225,7 @@ async fn a_changed_access_key_cannot_write_under_its_old_secret() {
 }
 
 #[tokio::test]
-async fn without_a_quorum_nothing_is_read_and_a_lost_answer_is_unknown() {
+async fn quorum_loss_and_lost_responses_are_reported() {
     let world = World::new();
     world.create("s", Some("one")).await.unwrap();
     world.lose_answers();
@@ -241,7 +241,7 @@ async fn without_a_quorum_nothing_is_read_and_a_lost_answer_is_unknown() {
 }
 
 #[tokio::test]
-async fn every_request_is_recorded_also_one_whose_caller_went_away() {
+async fn abandoned_requests_are_still_audited() {
     let world = World::new();
     let input = CreateSecretInput {
         name: text("s"),
@@ -328,7 +328,7 @@ impl crate::pipeline::replicated::Replicated for Stalled {
 }
 
 #[tokio::test]
-async fn values_open_only_where_they_were_put() {
+async fn values_are_bound_to_their_version() {
     let world = World::new();
     world.create_with("s", &token("v1"), Some("one")).await.unwrap();
     world.put("s", &token("v2"), "two", &[]).await.unwrap();
@@ -356,7 +356,7 @@ async fn values_open_only_where_they_were_put() {
 }
 
 #[tokio::test]
-async fn new_material_encrypts_and_the_old_one_still_opens() {
+async fn old_key_material_still_decrypts() {
     let world = World::new();
     world.create_with("s", &token("v1"), Some("one")).await.unwrap();
     let barrier = world.barrier.clone();
@@ -386,7 +386,7 @@ async fn new_material_encrypts_and_the_old_one_still_opens() {
 }
 
 #[tokio::test]
-async fn an_answer_says_which_state_it_shows() {
+async fn response_reports_applied_index() {
     let world = World::new();
     let input = CreateSecretInput {
         name: text("s"),
@@ -401,7 +401,7 @@ async fn an_answer_says_which_state_it_shows() {
 }
 
 #[test]
-fn futures_of_use_cases_may_move_between_threads() {
+fn use_case_futures_are_send() {
     fn is_send<T: Send>(_: &T) {}
     let world = World::new();
     is_send(&world.read::<GetSecretValue>(GetSecretValueInput::default()));
@@ -410,7 +410,7 @@ fn futures_of_use_cases_may_move_between_threads() {
 }
 
 #[tokio::test]
-async fn what_was_wrong_with_a_request_is_told_to_its_proven_sender_only() {
+async fn request_errors_require_authentication() {
     let mut world = World::new();
     let wrong = || ApiError::from(ErrorCode::Serialization);
     let refused = world

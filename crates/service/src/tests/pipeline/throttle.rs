@@ -37,7 +37,7 @@ impl SignatureCheck for Guess {
 }
 
 #[tokio::test]
-async fn who_is_over_the_ceiling_is_throttled_and_recorded_and_nothing_is_done() {
+async fn throttled_request_is_audited_and_has_no_effect() {
     let world = World::limited(ServiceLimits { requests: slow(), failures: None });
     world.create("s", Some("one")).await.unwrap();
     world.get("s").await.unwrap();
@@ -59,7 +59,7 @@ async fn who_is_over_the_ceiling_is_throttled_and_recorded_and_nothing_is_done()
 }
 
 #[tokio::test]
-async fn guesses_are_refused_before_they_are_checked() {
+async fn guesses_are_throttled_before_verification() {
     let mut world = World::limited(ServiceLimits { requests: None, failures: slow() });
     world.create("s", Some("one")).await.unwrap();
     let checked = Arc::new(AtomicUsize::new(0));
@@ -80,7 +80,7 @@ async fn guesses_are_refused_before_they_are_checked() {
 }
 
 #[tokio::test]
-async fn a_node_that_lags_does_not_count_those_it_does_not_know_yet_as_failures() {
+async fn replication_lag_is_not_counted_as_failed_authentication() {
     let world = World::limited(ServiceLimits { requests: None, failures: slow() });
     world.lag();
     for number in 0..2 * BURST {

@@ -15,7 +15,7 @@ use crate::tests::support::world::{text, token};
 const STEPS: [Step; 4] = [Step::CreateSecret, Step::SetSecret, Step::TestSecret, Step::FinishSecret];
 
 #[tokio::test(start_paused = true)]
-async fn a_secret_is_rotated_from_end_to_end() {
+async fn secret_rotates_end_to_end() {
     let stage = Stage::new().await;
     for (round, start) in (2..).zip(["one", "two", "three"]) {
         stage.rotate(start).await;
@@ -32,7 +32,7 @@ async fn a_secret_is_rotated_from_end_to_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_window_that_has_come_rotates_once() {
+async fn due_window_rotates_once() {
     let stage = Stage::new().await;
     stage.every(30).await;
     stage.agrees(1).await;
@@ -52,7 +52,7 @@ async fn a_window_that_has_come_rotates_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_step_is_tried_again_and_then_by_the_next_window_with_the_same_value() {
+async fn failed_step_retries_with_same_value() {
     let stage = Stage::new().await;
     stage.every(30).await;
     (0..4).for_each(|_| stage.rotator.then(Step::SetSecret, Act::Fail));
@@ -82,7 +82,7 @@ async fn a_step_is_tried_again_and_then_by_the_next_window_with_the_same_value()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_database_with_the_new_password_does_not_wait_for_the_next_window() {
+async fn changed_password_is_retried_before_next_window() {
     let stage = Stage::new().await;
     stage.fail_at_test("one").await;
     assert_ne!(stage.value().await, stage.password());
@@ -94,7 +94,7 @@ async fn a_database_with_the_new_password_does_not_wait_for_the_next_window() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_whose_clock_is_ahead_begins_nothing_and_stops_nothing() {
+async fn fast_leader_clock_neither_starts_nor_blocks_rotation() {
     let stage = Stage::new().await;
     stage.every(30).await;
     // Advance only the clocks of the nodes that can lead, not the quorum's.
@@ -116,7 +116,7 @@ async fn a_leader_whose_clock_is_ahead_begins_nothing_and_stops_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rotator_that_hangs_is_left_after_its_time() {
+async fn hanging_rotator_times_out() {
     let stage = Stage::new().await;
     for act in [Act::HangBefore, Act::HangAfter] {
         stage.rotator.then(Step::SetSecret, act);
@@ -133,7 +133,7 @@ async fn a_rotator_that_hangs_is_left_after_its_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_rotator_that_crashes_has_failed_once() {
+async fn rotator_crash_counts_as_one_failure() {
     let stage = Stage::new().await;
     stage.rotator.then(Step::TestSecret, Act::Crash);
     stage.rotate("one").await;
@@ -147,7 +147,7 @@ async fn a_rotator_that_crashes_has_failed_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_next_leader_goes_on_with_the_same_step_and_counts_no_failure() {
+async fn new_leader_resumes_step_without_counting_failure() {
     for step in STEPS {
         for act in [Act::HangBefore, Act::HangAfter, Act::LoseLeadership] {
             let stage = Stage::new().await;
@@ -172,7 +172,7 @@ async fn the_next_leader_goes_on_with_the_same_step_and_counts_no_failure() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_step_that_changes_a_database_waits_until_the_former_leader_is_dead_there() {
+async fn database_step_waits_out_former_leader() {
     let stage = Stage::new().await;
     stage.rotator.then(Step::SetSecret, Act::HangBefore);
     stage.rotate("one").await;
@@ -187,7 +187,7 @@ async fn a_step_that_changes_a_database_waits_until_the_former_leader_is_dead_th
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_statement_of_a_former_leader_is_mended() {
+async fn late_statement_from_former_leader_is_repaired() {
     let stage = Stage::new().await;
     stage.rotator.then(Step::FinishSecret, Act::LateStatement);
     stage.rotate("one").await;
@@ -196,7 +196,7 @@ async fn a_late_statement_of_a_former_leader_is_mended() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_test_tries_the_current_value_and_nothing_else() {
+async fn configuration_test_tries_only_current_value() {
     let stage = Stage::new().await;
     let later = RotateSecretInput { rotate_immediately: Some(false), ..Stage::input("test") };
     stage.world.write::<RotateSecret>(later).await.unwrap();
@@ -224,7 +224,7 @@ async fn a_test_tries_the_current_value_and_nothing_else() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_storm_of_leaders_ends_each_rotation_exactly_once() {
+async fn leader_churn_completes_each_rotation_once() {
     const SECRETS: usize = 100;
     let stage = Stage::with_settings(RotationSettings { at_once: 16, ..RotationSettings::default() }).await;
     let names: Vec<String> = (0..SECRETS).map(|number| format!("s{number}")).collect();
@@ -251,7 +251,7 @@ async fn a_storm_of_leaders_ends_each_rotation_exactly_once() {
 
 /// When the leader dies, one rotation has changed its database and a hundred others are queued.
 #[tokio::test(start_paused = true)]
-async fn what_was_interrupted_does_not_wait_for_all_that_are_due() {
+async fn interrupted_rotation_resumes_before_queued_ones() {
     let stage = Stage::new().await;
     let names: Vec<String> = (0..100).map(|number| format!("s{number}")).collect();
     for name in &names {
@@ -283,7 +283,7 @@ async fn what_was_interrupted_does_not_wait_for_all_that_are_due() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_further_tries_a_rotation_that_cannot_be_left_rests_all_the_same() {
+async fn half_done_rotation_backs_off_with_retries_disabled() {
     let settings = RotationSettings { retry_after: Vec::new(), ..RotationSettings::default() };
     let stage = Stage::with_settings(settings).await;
     stage.rotator.then(Step::TestSecret, Act::Fail);
@@ -298,7 +298,7 @@ async fn without_further_tries_a_rotation_that_cannot_be_left_rests_all_the_same
 
 /// AWSCURRENT has moved, and the final login hangs.
 #[tokio::test(start_paused = true)]
-async fn a_rotation_that_another_follows_at_its_very_end_has_succeeded() {
+async fn rotation_superseded_after_finishing_counts_as_success() {
     let stage = Stage::new().await;
     stage.rotator.then(Step::FinishSecret, Act::HangAfter);
     stage.rotate("one").await;

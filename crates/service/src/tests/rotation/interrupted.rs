@@ -15,7 +15,7 @@ use crate::tests::support::rotation::{Act, Stage, TIMEOUT};
 use crate::tests::support::world::{text, token};
 
 #[tokio::test(start_paused = true)]
-async fn what_a_rotation_has_left_does_not_undo_what_somebody_has_put_since() {
+async fn cancelled_rotation_preserves_later_put() {
     let stage = Stage::new().await;
     stage.hang_at_test("one").await;
     stage.cancel().await;
@@ -33,7 +33,7 @@ async fn what_a_rotation_has_left_does_not_undo_what_somebody_has_put_since() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_hand_ends_a_rotation_in_the_middle() {
+async fn put_or_cancel_interrupts_rotation() {
     let stage = Stage::new().await;
     stage.rotator.then(Step::CreateSecret, Act::HangBefore);
     stage.rotate("one").await;
@@ -62,7 +62,7 @@ async fn another_hand_ends_a_rotation_in_the_middle() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn people_see_why_a_rotation_is_stuck_and_can_go_on_or_back() {
+async fn stuck_rotation_can_retry_or_roll_back() {
     let stage = Stage::new().await;
     let nothing = stage.world.write::<RetryRotation>(RetryRotationInput { secret_id: text("a") }).await.unwrap_err();
     assert_eq!(nothing.code, ErrorCode::InvalidRequest);
@@ -90,7 +90,7 @@ async fn people_see_why_a_rotation_is_stuck_and_can_go_on_or_back() {
 
 /// The database may get the new password after a user has already put a value in the secret.
 #[tokio::test(start_paused = true)]
-async fn a_value_that_comes_between_is_soon_in_force_again() {
+async fn concurrent_put_is_applied_to_database() {
     let stage = Stage::new().await;
     stage.rotator.then(Step::SetSecret, Act::HangAfter);
     stage.rotate("one").await;
@@ -108,7 +108,7 @@ async fn a_value_that_comes_between_is_soon_in_force_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_somebody_takes_back_is_not_begun_again_in_the_same_window() {
+async fn rollback_consumes_the_rotation_window() {
     let stage = Stage::new().await;
     stage.every(1).await;
     stage.rotator.then(Step::TestSecret, Act::Fail);
@@ -126,7 +126,7 @@ async fn what_somebody_takes_back_is_not_begun_again_in_the_same_window() {
 
 /// Without the label the rotation cannot resume, and no change to the rotation job signals that.
 #[tokio::test(start_paused = true)]
-async fn a_label_that_is_taken_from_a_failed_rotation_leaves_the_schedule_alone() {
+async fn removing_pending_label_preserves_schedule() {
     let stage = Stage::new().await;
     stage.at("cron(0 8 * * ? *)").await;
     stage.fail_at_test("one").await;
@@ -142,7 +142,7 @@ async fn a_label_that_is_taken_from_a_failed_rotation_leaves_the_schedule_alone(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_way_back_that_has_failed_is_taken_again() {
+async fn failed_rollback_is_retried() {
     let stage = Stage::new().await;
     stage.fail_once("one").await;
     (0..4).for_each(|_| stage.rotator.then(Step::SetSecret, Act::Fail));
@@ -168,7 +168,7 @@ async fn a_way_back_that_has_failed_is_taken_again() {
 
 /// Rotation is disabled, but applications still have the old password.
 #[tokio::test(start_paused = true)]
-async fn a_way_back_is_taken_again_though_the_secret_rotates_no_more() {
+async fn rollback_is_retried_with_rotation_disabled() {
     let stage = Stage::new().await;
     stage.hang_at_test("one").await;
     stage.cancel().await;
@@ -184,7 +184,7 @@ async fn a_way_back_is_taken_again_though_the_secret_rotates_no_more() {
 
 /// A concurrent rotation step may have set the password last.
 #[tokio::test(start_paused = true)]
-async fn a_way_back_sets_the_value_again_when_its_test_fails() {
+async fn rollback_sets_value_again_after_failed_test() {
     let stage = Stage::new().await;
     stage.fail_once("one").await;
     let new = stage.password();
@@ -202,7 +202,7 @@ async fn a_way_back_sets_the_value_again_when_its_test_fails() {
 
 /// The new schedule sets a later rotation time, but the database has a password that no application receives.
 #[tokio::test(start_paused = true)]
-async fn what_was_cancelled_halfway_goes_on_when_the_secret_is_to_rotate_again() {
+async fn reenabling_rotation_resumes_cancelled_one() {
     let stage = Stage::new().await;
     stage.hang_at_test("one").await;
     stage.cancel().await;
@@ -220,7 +220,7 @@ async fn what_was_cancelled_halfway_goes_on_when_the_secret_is_to_rotate_again()
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_wants_a_rotation_retried_does_not_undo_what_was_put_back_meanwhile() {
+async fn retry_preserves_manual_revert() {
     let stage = Stage::new().await;
     stage.rotate("one").await;
     assert_eq!(stage.ended().await, RotationResult::Succeeded);
@@ -233,7 +233,7 @@ async fn whoever_wants_a_rotation_retried_does_not_undo_what_was_put_back_meanwh
 
 /// For example, the database user may not be allowed to log in from this host.
 #[tokio::test(start_paused = true)]
-async fn a_way_back_whose_test_never_passes_fails() {
+async fn rollback_fails_if_test_never_passes() {
     let stage = Stage::new().await;
     (0..5).for_each(|_| stage.rotator.then(Step::TestSecret, Act::Fail));
     stage.rotate("one").await;
@@ -246,7 +246,7 @@ async fn a_way_back_whose_test_never_passes_fails() {
 
 /// The secret has no schedule, so the leader has no other reason to track it.
 #[tokio::test(start_paused = true)]
-async fn what_a_deletion_has_interrupted_goes_on_after_it() {
+async fn rollback_resumes_after_secret_is_restored() {
     let stage = Stage::new().await;
     stage.fail_once("one").await;
     stage.rotator.then(Step::SetSecret, Act::HangBefore);
@@ -266,7 +266,7 @@ async fn what_a_deletion_has_interrupted_goes_on_after_it() {
 
 /// Without the label, the active password can be found only by its version ID.
 #[tokio::test(start_paused = true)]
-async fn whoever_has_taken_the_label_from_a_rotation_is_told_the_way_back() {
+async fn rollback_error_names_unlabelled_version() {
     let stage = Stage::new().await;
     stage.fail_once("one").await;
     stage.move_stage("AWSPENDING", Some("one"), None).await;
@@ -280,7 +280,7 @@ async fn whoever_has_taken_the_label_from_a_rotation_is_told_the_way_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_put_back_while_rotations_were_cancelled_stays() {
+async fn revert_during_cancelled_rotation_is_kept() {
     let stage = Stage::new().await;
     stage.rotate("one").await;
     assert_eq!(stage.ended().await, RotationResult::Succeeded);
@@ -295,7 +295,7 @@ async fn what_was_put_back_while_rotations_were_cancelled_stays() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_former_value_that_comes_between_is_soon_in_force_again() {
+async fn concurrent_revert_is_applied_to_database() {
     let stage = Stage::new().await;
     stage.rotate("one").await;
     assert_eq!(stage.ended().await, RotationResult::Succeeded);
@@ -309,7 +309,7 @@ async fn a_former_value_that_comes_between_is_soon_in_force_again() {
 
 /// The rotation is abandoned because of a newer value, not because a user cancelled it.
 #[tokio::test(start_paused = true)]
-async fn what_is_given_up_for_a_newer_value_does_not_use_up_the_window() {
+async fn superseded_rotation_does_not_consume_window() {
     let stage = Stage::new().await;
     stage.at("cron(0 12 * * ? *)").await;
     stage.fail_at_test("one").await;
@@ -325,7 +325,7 @@ async fn what_is_given_up_for_a_newer_value_does_not_use_up_the_window() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_taken_back_at_its_very_end_has_not_succeeded() {
+async fn rollback_at_last_step_reports_no_success() {
     let stage = Stage::new().await;
     stage.rotator.then(Step::FinishSecret, Act::HangBefore);
     stage.rotate("one").await;
@@ -341,7 +341,7 @@ async fn what_is_taken_back_at_its_very_end_has_not_succeeded() {
 
 /// A rotation request may reach a node that has not seen the latest value.
 #[tokio::test(start_paused = true)]
-async fn what_is_taken_up_again_by_mistake_does_not_undo_a_newer_value() {
+async fn stale_resume_preserves_newer_value() {
     let stage = Stage::new().await;
     stage.hang_at_test("one").await;
     stage.cancel().await;
@@ -357,7 +357,7 @@ async fn what_is_taken_up_again_by_mistake_does_not_undo_a_newer_value() {
 
 /// The rotation would otherwise have resumed automatically.
 #[tokio::test(start_paused = true)]
-async fn a_rotation_that_has_failed_does_not_undo_what_somebody_does_after_it() {
+async fn failed_rotation_preserves_later_revert() {
     let stage = Stage::new().await;
     stage.rotate("one").await;
     assert_eq!(stage.ended().await, RotationResult::Succeeded);

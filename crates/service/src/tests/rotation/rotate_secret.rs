@@ -92,7 +92,7 @@ fn refused<T: std::fmt::Debug>(result: Result<T, types::ApiError>) -> (ErrorCode
 }
 
 #[tokio::test]
-async fn a_function_that_nobody_knows_cannot_be_invoked_and_nothing_changes() {
+async fn unknown_function_is_rejected_without_effect() {
     // No function is registered.
     let world = World::new();
     world.create("a", Some("v1")).await.unwrap();
@@ -116,7 +116,7 @@ async fn a_function_that_nobody_knows_cannot_be_invoked_and_nothing_changes() {
 }
 
 #[tokio::test]
-async fn a_rotation_goes_from_the_placeholder_to_the_current_version() {
+async fn rotation_turns_placeholder_into_current_version() {
     let world = world().await;
     let begun = world.write::<RotateSecret>(input("r1", Some(days(30)))).await.unwrap();
     let version = token("r1");
@@ -169,7 +169,7 @@ async fn a_rotation_goes_from_the_placeholder_to_the_current_version() {
 }
 
 #[tokio::test]
-async fn rules_are_echoed_with_the_days_that_follow_from_them() {
+async fn rules_are_echoed_with_derived_days() {
     let world = world().await;
     assert_eq!(configure(&world, expression("rate(10 hours)", Some("2h"))).await.version_id, None);
     let rules = RotationRulesDescription {
@@ -196,7 +196,7 @@ async fn rules_are_echoed_with_the_days_that_follow_from_them() {
 
 /// The expected dates come from a Python script that checks every hour in turn.
 #[tokio::test]
-async fn every_form_of_a_schedule_shows_the_date_that_a_calendar_gives() {
+async fn next_rotation_date_matches_calendar() {
     // It is Tuesday, 2024-09-24, 11:18.
     for (schedule, duration, expected) in [
         ("rate(4 hours)", None, "2024-09-24T12:59:59Z"),
@@ -226,7 +226,7 @@ async fn every_form_of_a_schedule_shows_the_date_that_a_calendar_gives() {
 }
 
 #[tokio::test]
-async fn another_value_moves_the_next_date() {
+async fn new_value_postpones_next_rotation() {
     let world = world().await;
     configure(&world, days(30)).await;
     world.pass_days(10);
@@ -259,7 +259,7 @@ async fn cancelled_and_deleted_secrets_have_no_next_date() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_with_a_request_is_said_in_the_order_of_aws() {
+async fn errors_are_reported_in_aws_order() {
     let world = world().await;
     let rotate = |input| world.write::<RotateSecret>(input);
     let bad_rules = Some(RotationRulesInput {
@@ -302,7 +302,7 @@ async fn what_is_wrong_with_a_request_is_said_in_the_order_of_aws() {
 }
 
 #[tokio::test]
-async fn a_replica_is_rotated_by_its_primary_and_by_nobody_else() {
+async fn replica_rotates_only_through_primary() {
     let mut world = world().await;
     let to = ReplicaRegionInput { region: text("eu-central-1"), kms_key_id: None };
     let replicate = ReplicateSecretToRegionsInput {

@@ -37,7 +37,7 @@ async fn world() -> World {
 }
 
 #[tokio::test]
-async fn each_secret_of_a_list_succeeds_or_fails_alone() {
+async fn batch_entries_fail_independently() {
     let world = world().await;
     let arn = world.describe("prod/b").await.unwrap().arn;
     let ids = ["test/c", arn.as_str(), "nope", "prod/empty", "prod/gone", "not a name"];
@@ -58,7 +58,7 @@ async fn each_secret_of_a_list_succeeds_or_fails_alone() {
 }
 
 #[tokio::test]
-async fn filters_page_through_what_is_live() {
+async fn filters_paginate_over_live_secrets() {
     let world = world().await;
     let mut input = named("prod/");
     input.max_results = Some(1);
@@ -76,7 +76,7 @@ async fn filters_page_through_what_is_live() {
 }
 
 #[tokio::test]
-async fn a_token_of_another_listing_is_refused() {
+async fn token_from_another_listing_is_rejected() {
     let world = world().await;
     let mut input = named("prod/");
     input.max_results = Some(1);
@@ -88,7 +88,7 @@ async fn a_token_of_another_listing_is_refused() {
 }
 
 #[tokio::test]
-async fn bad_requests_get_the_texts_of_aws() {
+async fn invalid_requests_get_aws_messages() {
     let world = world().await;
     let both = BatchGetSecretValueInput { filters: named("a").filters, ..of(&["a"]) };
     let paged = BatchGetSecretValueInput { max_results: Some(5), ..of(&["a"]) };

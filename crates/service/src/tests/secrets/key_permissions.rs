@@ -45,7 +45,7 @@ async fn arn_of_secret(people: &People, name: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_master_secret_is_given_to_a_rotator_only_by_who_may_use_its_key() {
+async fn master_secret_requires_key_access() {
     let people = People::new();
     let (_, key) = people.key(None).await;
     people.secret_under("master", &key).await;
@@ -59,7 +59,7 @@ async fn a_master_secret_is_given_to_a_rotator_only_by_who_may_use_its_key() {
 }
 
 #[tokio::test]
-async fn a_master_secret_of_another_region_is_no_way_round() {
+async fn master_secret_is_authorized_across_regions() {
     let mut people = People::new();
     let here = std::mem::replace(&mut people.world.caller.region, region("eu-central-1"));
     let (_, key) = people.key(None).await;
@@ -77,7 +77,7 @@ async fn a_master_secret_of_another_region_is_no_way_round() {
 }
 
 #[tokio::test]
-async fn a_rotator_is_tried_with_a_secret_only_for_who_may_read_it() {
+async fn rotator_test_requires_read_access() {
     let people = People::new();
     let (_, key) = people.key(None).await;
     people.secret_under("db", &key).await;
@@ -99,7 +99,7 @@ async fn a_rotator_is_tried_with_a_secret_only_for_who_may_read_it() {
 }
 
 #[tokio::test]
-async fn the_cluster_rotates_only_for_who_may_use_the_key() {
+async fn built_in_rotation_requires_key_access() {
     let people = People::new();
     let (_, key) = people.key(None).await;
     people.secret_under("db", &key).await;
@@ -141,7 +141,7 @@ async fn the_cluster_rotates_only_for_who_may_use_the_key() {
 }
 
 #[tokio::test]
-async fn a_function_of_ones_own_is_called_for_who_may_only_rotate() {
+async fn custom_function_needs_only_rotate_permission() {
     let people = People::new();
     let (_, key) = people.key(None).await;
     people.secret_under("db", &key).await;
@@ -157,7 +157,7 @@ async fn a_function_of_ones_own_is_called_for_who_may_only_rotate() {
 }
 
 #[tokio::test]
-async fn a_secret_is_replicated_only_for_who_may_use_both_keys() {
+async fn replication_requires_access_to_both_keys() {
     let people = People::new();
     let (_, key) = people.key(None).await;
     people.secret_under("db", &key).await;

@@ -37,7 +37,7 @@ async fn two_versions() -> World {
 }
 
 #[tokio::test]
-async fn the_first_read_of_a_day_is_dated_and_the_others_cost_nothing() {
+async fn only_first_daily_read_is_recorded() {
     let world = two_versions().await;
     let changed = world.describe("s").await.unwrap().last_changed_date;
     assert_eq!((world.date("s").await, world.version_dates().await), (None, vec![None, None]));
@@ -57,7 +57,7 @@ async fn the_first_read_of_a_day_is_dated_and_the_others_cost_nothing() {
 }
 
 #[tokio::test]
-async fn each_version_has_a_date_of_its_own() {
+async fn each_version_has_its_own_date() {
     let world = two_versions().await;
     world.get_version("s", Some(&token("v1")), None).await.unwrap();
     assert_eq!((world.date("s").await, world.version_dates().await), (Some(day(0)), vec![Some(day(0)), None]));
@@ -67,7 +67,7 @@ async fn each_version_has_a_date_of_its_own() {
 }
 
 #[tokio::test]
-async fn only_a_value_that_was_read_counts() {
+async fn only_successful_value_reads_count() {
     let world = two_versions().await;
     world.get_version("s", Some(&token("v3")), None).await.unwrap_err();
     world.get_version("s", None, Some("AWSPENDING")).await.unwrap_err();
@@ -79,7 +79,7 @@ async fn only_a_value_that_was_read_counts() {
 }
 
 #[tokio::test]
-async fn a_read_is_answered_without_a_quorum_and_without_an_answer() {
+async fn read_succeeds_if_date_update_fails_or_hangs() {
     let world = two_versions().await;
     world.before_next_proposal(|replication| replication.lose_quorum());
     world.get("s").await.unwrap();
@@ -96,7 +96,7 @@ async fn a_read_is_answered_without_a_quorum_and_without_an_answer() {
 }
 
 #[tokio::test]
-async fn reads_that_wait_share_one_command_of_a_bounded_size() {
+async fn concurrent_reads_share_bounded_command() {
     let world = World::new();
     let names: Vec<String> = (0..limits::TOUCHES_PER_COMMAND + 3).map(|number| format!("s{number}")).collect();
     for name in &names {
@@ -115,7 +115,7 @@ async fn reads_that_wait_share_one_command_of_a_bounded_size() {
 }
 
 #[tokio::test]
-async fn a_clock_that_is_ahead_dates_nothing_in_the_future() {
+async fn fast_clock_records_no_future_date() {
     let world = two_versions().await;
     world.pass_days_here(400);
     for _ in 0..2 {
@@ -125,7 +125,7 @@ async fn a_clock_that_is_ahead_dates_nothing_in_the_future() {
 }
 
 #[tokio::test]
-async fn secrets_are_listed_in_the_order_of_their_last_reads() {
+async fn secrets_sort_by_last_accessed_date() {
     let world = World::new();
     for name in ["a", "b", "c", "d"] {
         world.create(name, Some("v")).await.unwrap();

@@ -29,7 +29,7 @@ fn labels(stages: &[StagingLabel]) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn a_created_secret_is_read_back() {
+async fn created_secret_is_readable() {
     let world = World::new();
     let created = world.create("prod/db", Some("hunter2")).await.unwrap();
     assert_eq!(created.name.as_str(), "prod/db");
@@ -46,7 +46,7 @@ async fn a_created_secret_is_read_back() {
 }
 
 #[tokio::test]
-async fn binary_values_come_back_as_binary() {
+async fn binary_value_round_trips() {
     let world = World::new();
     let input = CreateSecretInput {
         name: text("bin"),
@@ -60,7 +60,7 @@ async fn binary_values_come_back_as_binary() {
 }
 
 #[tokio::test]
-async fn what_is_proposed_holds_no_plaintext() {
+async fn proposal_contains_no_plaintext() {
     let world = World::new();
     world.create("prod/db", Some("the-canary-value")).await.unwrap();
     let state = world.state();
@@ -80,7 +80,7 @@ impl ParseName for str {
 }
 
 #[tokio::test]
-async fn a_secret_without_a_value_has_no_version_until_one_is_put() {
+async fn empty_secret_has_no_version_until_put() {
     let world = World::new();
     let created = world.create("empty", None).await.unwrap();
     assert_eq!(created.version_id, None);
@@ -94,7 +94,7 @@ async fn a_secret_without_a_value_has_no_version_until_one_is_put() {
 }
 
 #[tokio::test]
-async fn labels_move_as_values_are_put() {
+async fn put_moves_staging_labels() {
     let world = World::new();
     world.create_with("s", &token("v1"), Some("one")).await.unwrap();
     world.put("s", &token("v2"), "two", &[]).await.unwrap();
@@ -112,7 +112,7 @@ async fn labels_move_as_values_are_put() {
 }
 
 #[tokio::test]
-async fn versions_that_are_not_there_are_named() {
+async fn not_found_error_names_the_version() {
     let world = World::new();
     world.create_with("s", &token("v1"), Some("one")).await.unwrap();
     world.put("s", &token("v2"), "two", &[]).await.unwrap();
@@ -134,7 +134,7 @@ async fn versions_that_are_not_there_are_named() {
 }
 
 #[tokio::test]
-async fn the_same_token_creates_once() {
+async fn create_is_idempotent_per_token() {
     let world = World::new();
     let first = world.create("s", Some("one")).await.unwrap();
     let again = world.create("s", Some("one")).await.unwrap();
@@ -152,7 +152,7 @@ async fn the_same_token_creates_once() {
 }
 
 #[tokio::test]
-async fn the_same_token_puts_once() {
+async fn put_is_idempotent_per_token() {
     let world = World::new();
     let arn = world.create("s", Some("one")).await.unwrap().arn;
     world.put("s", &token("v2"), "two", &["blue"]).await.unwrap();
@@ -177,7 +177,7 @@ async fn the_same_token_puts_once() {
 }
 
 #[tokio::test]
-async fn a_put_says_what_is_missing_in_the_order_of_aws() {
+async fn put_reports_errors_in_aws_order() {
     let world = World::new();
     let empty = |id: &str| PutSecretValueInput {
         secret_id: text(id),
@@ -195,7 +195,7 @@ async fn a_put_says_what_is_missing_in_the_order_of_aws() {
 }
 
 #[tokio::test]
-async fn what_is_missing_is_not_found() {
+async fn missing_secret_is_not_found() {
     let world = World::new();
     let foreign = "arn:aws:secretsmanager:us-east-2:123456789012:secret:s-a1b2c3";
     world.create("s", Some("one")).await.unwrap();
@@ -209,7 +209,7 @@ async fn what_is_missing_is_not_found() {
 }
 
 #[tokio::test]
-async fn a_scheduled_secret_is_described_and_not_read() {
+async fn secret_pending_deletion_is_describable_but_unreadable() {
     let world = World::new();
     let arn = world.create("s", Some("one")).await.unwrap().arn;
     let deleted = world.delete("s", Some(7)).await.unwrap();
@@ -233,7 +233,7 @@ async fn a_scheduled_secret_is_described_and_not_read() {
 }
 
 #[tokio::test]
-async fn forced_deletion_of_nothing_succeeds() {
+async fn force_deleting_missing_secret_succeeds() {
     let world = World::new();
     let deleted = world.force_delete("missing").await.unwrap();
     assert_eq!(deleted.name, "missing");
@@ -246,7 +246,7 @@ async fn forced_deletion_of_nothing_succeeds() {
 }
 
 #[tokio::test]
-async fn a_description_shows_what_is_there() {
+async fn describe_returns_stored_metadata() {
     let world = World::new();
     let input = CreateSecretInput {
         name: text("s"),
@@ -269,7 +269,7 @@ async fn a_description_shows_what_is_there() {
 }
 
 #[tokio::test]
-async fn the_default_key_goes_by_many_names_and_there_is_no_other() {
+async fn default_key_is_accepted_in_every_form() {
     let world = World::new();
     let key = "07070707-0707-0707-0707-070707070707";
     let input = |position: usize, key: &str| CreateSecretInput {
@@ -310,7 +310,7 @@ async fn the_default_key_goes_by_many_names_and_there_is_no_other() {
 }
 
 #[tokio::test]
-async fn regions_keep_their_secrets_apart() {
+async fn regions_are_isolated() {
     let mut world = World::new();
     world.create("s", Some("here")).await.unwrap();
     world.caller.region = crate::tests::support::world::region("eu-central-1");

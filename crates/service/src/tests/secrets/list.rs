@@ -64,7 +64,7 @@ async fn five() -> World {
 }
 
 #[tokio::test]
-async fn every_order_pages_through_everything_once() {
+async fn every_sort_order_lists_each_secret_once() {
     let world = five().await;
     let orders = [
         (ListSecretsInput::default(), ["c", "a", "e", "b", "d"]),
@@ -89,7 +89,7 @@ async fn every_order_pages_through_everything_once() {
 }
 
 #[tokio::test]
-async fn a_page_ends_before_it_is_too_large_for_clients() {
+async fn page_respects_client_size_limit() {
     let world = World::new();
     let tag = |number: usize| TagInput {
         key: text(&format!("{number:0128}")),
@@ -142,7 +142,7 @@ async fn a_page_ends_before_it_is_too_large_for_clients() {
 }
 
 #[tokio::test]
-async fn a_listing_goes_on_where_it_was_while_secrets_come_and_go() {
+async fn pagination_survives_concurrent_creates_and_deletes() {
     let world = five().await;
     let by_name = sorted("name", "asc");
     let first = ListSecretsInput { max_results: Some(2), ..copy(&by_name) };
@@ -156,7 +156,7 @@ async fn a_listing_goes_on_where_it_was_while_secrets_come_and_go() {
 }
 
 #[tokio::test]
-async fn a_name_filter_finds_its_prefix_in_every_order() {
+async fn name_filter_matches_prefix_in_every_order() {
     let world = World::new();
     for name in ["prod/b", "proe", "prod", "prod/a", "prod.", "zeta", "prod/zz", "alpha"] {
         world.create(name, None).await.unwrap();
@@ -178,7 +178,7 @@ async fn a_name_filter_finds_its_prefix_in_every_order() {
 }
 
 #[tokio::test]
-async fn scheduled_secrets_are_listed_only_when_asked_for() {
+async fn secrets_pending_deletion_are_hidden_by_default() {
     let world = five().await;
     world.delete("a", None).await.unwrap();
     for sort_by in ["name", "created-date", "last-changed-date"] {
@@ -190,14 +190,14 @@ async fn scheduled_secrets_are_listed_only_when_asked_for() {
 }
 
 #[tokio::test]
-async fn a_listing_of_nothing_is_empty() {
+async fn listing_without_secrets_is_empty() {
     let world = World::new();
     let output = world.read::<ListSecrets>(ListSecretsInput::default()).await.unwrap();
     assert!(output.secrets.is_empty() && output.next_token.is_none());
 }
 
 #[tokio::test]
-async fn a_token_of_another_listing_is_refused() {
+async fn token_of_another_listing_is_rejected() {
     let world = five().await;
     let first = ListSecretsInput { max_results: Some(1), ..ListSecretsInput::default() };
     let next_token = world.read::<ListSecrets>(first).await.unwrap().next_token;
@@ -209,7 +209,7 @@ async fn a_token_of_another_listing_is_refused() {
 }
 
 #[tokio::test]
-async fn one_call_looks_at_a_bounded_number_of_secrets() {
+async fn scan_per_call_is_bounded() {
     let world = World::new();
     {
         let mut replication = world.cluster.lock();

@@ -33,7 +33,7 @@ async fn list(world: &World, steps: u64, input: ListSecretsInput) -> Result<List
 }
 
 #[tokio::test]
-async fn a_page_ends_when_it_has_taken_its_steps_and_the_next_one_goes_on() {
+async fn exhausted_budget_ends_page_early() {
     let world = world().await;
     let mut found = Vec::new();
     let (mut next_token, mut pages) = (None, 0);
@@ -52,7 +52,7 @@ async fn a_page_ends_when_it_has_taken_its_steps_and_the_next_one_goes_on() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_done_in_parts_is_refused_when_it_takes_too_much() {
+async fn unpageable_listing_over_budget_is_rejected() {
     let world = world().await;
     let by_date = || ListSecretsInput { sort_by: Some("last-changed-date".to_owned()), ..ListSecretsInput::default() };
     assert_eq!(list(&world, 3_000, by_date()).await.unwrap().secrets.len(), NAMES.len());

@@ -27,7 +27,7 @@ fn is_refused<T: std::fmt::Debug>(result: Result<T, ApiError>, code: ErrorCode) 
 }
 
 #[tokio::test]
-async fn a_value_has_so_many_bytes_whatever_its_characters() {
+async fn value_size_is_limited_in_bytes() {
     let world = world().await;
     let two_bytes_each = "\u{e9}".repeat(limits::SECRET_VALUE_BYTES / 2);
     let ascii = "v".repeat(limits::SECRET_VALUE_BYTES);
@@ -48,7 +48,7 @@ async fn a_value_has_so_many_bytes_whatever_its_characters() {
 }
 
 #[tokio::test]
-async fn names_descriptions_and_tokens_have_so_many_characters() {
+async fn name_description_and_token_limits_count_characters() {
     let world = World::new();
     let create = |name: usize, description: usize, token: usize| CreateSecretInput {
         name: text(&"n".repeat(name)),
@@ -75,7 +75,7 @@ async fn names_descriptions_and_tokens_have_so_many_characters() {
 }
 
 #[tokio::test]
-async fn a_secret_has_so_many_versions_of_a_day_and_then_old_ones_go() {
+async fn version_quota_evicts_only_old_versions() {
     let world = world().await;
     for number in 1..limits::VERSIONS_PER_SECRET {
         world.put("s", &token(&format!("v{number}")), "more", &[]).await.unwrap();
@@ -108,7 +108,7 @@ fn secret_id() -> types::SecretId {
 }
 
 #[tokio::test]
-async fn a_request_and_a_secret_have_so_many_labels() {
+async fn labels_are_limited_per_request_and_secret() {
     let world = world().await;
     let labels: Vec<String> = (0..=limits::STAGING_LABELS_PER_REQUEST).map(|number| format!("l{number}")).collect();
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
@@ -128,7 +128,7 @@ async fn a_request_and_a_secret_have_so_many_labels() {
 }
 
 #[tokio::test]
-async fn a_secret_has_so_many_tags_however_they_come() {
+async fn tag_quota_applies_to_every_operation() {
     let tags = |from: usize, to: usize| Some((from..to).map(|number| tag(&format!("k{number}"), "v")).collect());
     let most = limits::TAGS_PER_SECRET;
     let world = world().await;
@@ -160,7 +160,7 @@ async fn a_secret_has_so_many_tags_however_they_come() {
 }
 
 #[tokio::test]
-async fn a_quota_counts_from_when_it_was_set_and_the_refusal_tells_its_number() {
+async fn changed_quota_is_enforced_and_reported() {
     let world = world().await;
     let set = |name: &str, value: u64| {
         world.write::<SetQuota>(SetQuotaInput { name: text(name), value: Some(value.cast_signed()) })
@@ -208,7 +208,7 @@ fn tag(key: &str, value: &str) -> TagInput {
 }
 
 #[tokio::test]
-async fn a_policy_has_so_many_characters() {
+async fn policy_length_is_limited() {
     let world = world().await;
     let policy = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":{"AWS":"123456789012"},"Action":"secretsmanager:DeleteSecret","Resource":"*"}]}"#;
     let put = |chars: usize| PutResourcePolicyInput {
@@ -222,7 +222,7 @@ async fn a_policy_has_so_many_characters() {
 }
 
 #[tokio::test]
-async fn a_recovery_window_has_so_many_days() {
+async fn recovery_window_is_bounded() {
     let world = world().await;
     let (fewest, most) = limits::RECOVERY_WINDOW_DAYS.into_inner();
     for outside in [fewest - 1, most + 1] {
@@ -239,7 +239,7 @@ async fn a_recovery_window_has_so_many_days() {
 }
 
 #[tokio::test]
-async fn a_region_has_so_many_characters_and_is_replicated_to_once() {
+async fn replica_regions_are_validated_and_deduplicated() {
     let world = world().await;
     let replicate = |regions: &[String]| ReplicateSecretToRegionsInput {
         secret_id: text("s"),
@@ -262,7 +262,7 @@ async fn a_region_has_so_many_characters_and_is_replicated_to_once() {
 }
 
 #[tokio::test]
-async fn so_many_regions_are_removed_at_once_and_a_body_full_of_them_costs_no_more() {
+async fn regions_removed_per_request_are_bounded() {
     let world = world().await;
     let remove = |count: usize| RemoveRegionsFromReplicationInput {
         secret_id: text("s"),

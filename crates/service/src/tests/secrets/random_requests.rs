@@ -59,7 +59,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn no_members_panic(id in word(), token_of in word(), label in word(), value in word(), listing in listing()) {
+    fn random_fields_never_panic(id in word(), token_of in word(), label in word(), value in word(), listing in listing()) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             let world = World::new();

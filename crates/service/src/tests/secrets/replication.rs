@@ -85,7 +85,7 @@ async fn replicated() -> World {
 }
 
 #[tokio::test]
-async fn every_version_is_read_through_a_replica() {
+async fn replica_serves_every_version() {
     let mut world = replicated().await;
     let arn = lies(&world, ABROAD).unwrap().arn.clone();
     for (version, label, expected) in [
@@ -125,7 +125,7 @@ async fn every_version_is_read_through_a_replica() {
 }
 
 #[tokio::test]
-async fn every_write_to_a_replica_is_refused() {
+async fn replica_rejects_every_write() {
     let world = replicated().await;
     let id = || text("s");
     let before = (lies(&world, HERE), lies(&world, ABROAD), world.cluster.lock().proposals);
@@ -187,7 +187,7 @@ async fn every_write_to_a_replica_is_refused() {
 }
 
 #[tokio::test]
-async fn a_promoted_replica_reads_its_old_versions_and_takes_new_ones() {
+async fn promoted_replica_keeps_versions_and_accepts_writes() {
     let mut world = replicated().await;
     let arn = stop(&world, "s").await.unwrap().arn;
     assert_eq!(lies(&world, ABROAD).unwrap().arn, arn);
@@ -243,7 +243,7 @@ async fn a_promoted_replica_reads_its_old_versions_and_takes_new_ones() {
 }
 
 #[tokio::test]
-async fn a_secret_that_is_scheduled_for_deletion_has_no_replicas_and_gets_none() {
+async fn replicas_and_pending_deletion_are_mutually_exclusive() {
     let mut world = World::new();
     world.create("s", Some("one")).await.unwrap();
     replicate(&world, ABROAD).await.unwrap();
@@ -264,7 +264,7 @@ async fn a_secret_that_is_scheduled_for_deletion_has_no_replicas_and_gets_none()
 }
 
 #[tokio::test]
-async fn a_name_that_is_scheduled_for_deletion_is_taken_until_it_is_forced() {
+async fn replacing_secret_pending_deletion_requires_force() {
     let mut world = World::new();
     go(&mut world, ABROAD);
     world.create("s", Some("theirs")).await.unwrap();
@@ -290,7 +290,7 @@ async fn a_name_that_is_scheduled_for_deletion_is_taken_until_it_is_forced() {
 }
 
 #[tokio::test]
-async fn the_own_region_and_one_that_is_not_served_are_refused() {
+async fn own_or_unserved_region_is_rejected() {
     let world = World::new();
     world.create("s", Some("one")).await.unwrap();
     for region in ["us-east-1", "xx-nowhere-9"] {
@@ -302,7 +302,7 @@ async fn the_own_region_and_one_that_is_not_served_are_refused() {
 }
 
 #[tokio::test]
-async fn replication_to_other_accounts_is_refused() {
+async fn cross_account_replication_is_rejected() {
     let world = World::new();
     world.create("s", Some("one")).await.unwrap();
     let error = world.read::<AssociateCrossAccountReplica>(associate()).await.unwrap_err();
@@ -333,7 +333,7 @@ async fn deny_on_the_primary_arn_covers_its_replicas() {
 }
 
 #[tokio::test]
-async fn forced_replica_records_the_deletion_of_the_overwritten_secret() {
+async fn forced_replica_audits_overwritten_secret() {
     let mut world = World::new();
     go(&mut world, ABROAD);
     let overwritten = world.create("s", Some("old")).await.unwrap().arn;

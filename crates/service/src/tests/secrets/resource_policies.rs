@@ -77,7 +77,7 @@ async fn refused_by_all(world: &World, id: &str, code: ErrorCode, message: &str)
 }
 
 #[tokio::test]
-async fn a_policy_comes_back_byte_for_byte_until_it_is_replaced_or_deleted() {
+async fn policy_is_returned_verbatim() {
     let world = world().await;
     assert_eq!((policy(&world).await, list(&world, "s").await.unwrap()), (None, vec![]));
     let arn = world.describe("s").await.unwrap().arn;
@@ -105,7 +105,7 @@ async fn a_policy_comes_back_byte_for_byte_until_it_is_replaced_or_deleted() {
 }
 
 #[tokio::test]
-async fn the_name_of_the_policy_is_default() {
+async fn only_default_policy_name_is_accepted() {
     let world = world().await;
     let named = |name: &str| PutResourcePolicyInput { policy_name: text(name), ..put_input("s", NARROW) };
     world.write::<PutResourcePolicy>(named("default")).await.unwrap();
@@ -123,7 +123,7 @@ async fn the_name_of_the_policy_is_default() {
 }
 
 #[tokio::test]
-async fn what_is_no_policy_is_refused_in_the_words_of_aws_and_says_where() {
+async fn malformed_policy_error_has_aws_text_and_position() {
     let world = world().await;
     let principal = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"alice"},"Action":"*","Resource":"*"}}"#;
     let cases = [
@@ -156,7 +156,7 @@ async fn what_is_no_policy_is_refused_in_the_words_of_aws_and_says_where() {
 }
 
 #[tokio::test]
-async fn a_policy_that_opens_the_secret_to_everybody_is_refused_when_that_is_asked_for() {
+async fn block_public_policy_rejects_public_access() {
     let world = world().await;
     let blocked = |policy| PutResourcePolicyInput { block_public_policy: Some(true), ..put_input("s", policy) };
     let refused = world.write::<PutResourcePolicy>(blocked(BROAD)).await.unwrap_err();
@@ -178,7 +178,7 @@ async fn a_policy_that_opens_the_secret_to_everybody_is_refused_when_that_is_ask
 }
 
 #[tokio::test]
-async fn a_user_who_is_not_there_is_named_with_the_place() {
+async fn unknown_principal_is_reported_with_position() {
     let world = world().await;
     let policy = |account: &str| {
         let text = r#"{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*",
@@ -195,7 +195,7 @@ async fn a_user_who_is_not_there_is_named_with_the_place() {
 
 /// No policy restricts the account root.
 #[tokio::test]
-async fn a_policy_that_denies_everything_does_not_lock_root_out() {
+async fn deny_all_does_not_lock_out_root() {
     let world = world().await;
     put(&world, "s", DENIES_ALL).await.unwrap();
     assert!(world.get("s").await.is_ok());
@@ -203,7 +203,7 @@ async fn a_policy_that_denies_everything_does_not_lock_root_out() {
 }
 
 #[tokio::test]
-async fn members_out_of_bounds_get_the_texts_of_aws() {
+async fn out_of_range_fields_get_aws_messages() {
     let world = world().await;
     let longest = format!("{NARROW}{}", " ".repeat(limits::RESOURCE_POLICY_CHARS - NARROW.chars().count()));
     put(&world, "s", &longest).await.unwrap();
@@ -242,7 +242,7 @@ async fn members_out_of_bounds_get_the_texts_of_aws() {
 }
 
 #[tokio::test]
-async fn a_policy_outlives_the_deletion_window_and_not_the_secret() {
+async fn policy_survives_restore_but_not_purge() {
     let world = world().await;
     put(&world, "s", NARROW).await.unwrap();
     world.delete("s", None).await.unwrap();
@@ -257,7 +257,7 @@ async fn a_policy_outlives_the_deletion_window_and_not_the_secret() {
 }
 
 #[tokio::test]
-async fn a_name_that_is_none_is_told_so_by_all_operations() {
+async fn every_operation_rejects_invalid_name() {
     let message = "Invalid name. Must be a valid name containing alphanumeric characters, or any of the following: \
                    -/_+=.@!";
     refused_by_all(&world().await, "not a name", ErrorCode::Validation, message).await;
@@ -269,7 +269,7 @@ fn policy_of_another_node(arn: &SecretArn, policy: &str) -> Command {
 
 /// The test cannot see which of the two attempts was rejected, only that the request was authorized twice.
 #[tokio::test]
-async fn a_write_whose_policy_changes_under_it_is_decided_again() {
+async fn concurrent_policy_change_reauthorizes_write() {
     let world = world().await;
     let arn = world.describe("s").await.unwrap().arn;
     let before = world.cluster.lock().proposals;
@@ -290,7 +290,7 @@ async fn a_write_whose_policy_changes_under_it_is_decided_again() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_behind_answers_nothing_old_about_policies() {
+async fn lagging_node_returns_no_stale_policy() {
     let world = world().await;
     let arn = world.describe("s").await.unwrap().arn;
     world.lag();
@@ -307,7 +307,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn no_policy_panics(start in 0..NARROW.len(), text_of in any::<String>(), id in any::<Option<String>>()) {
+    fn corrupt_policy_never_panics(start in 0..NARROW.len(), text_of in any::<String>(), id in any::<Option<String>>()) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             let world = world().await;

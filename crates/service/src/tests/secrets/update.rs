@@ -64,7 +64,7 @@ impl World {
 }
 
 #[tokio::test]
-async fn an_update_of_metadata_makes_no_version_and_has_a_later_date() {
+async fn metadata_update_creates_no_version() {
     let world = World::new();
     let arn = world.create("s", Some("one")).await.unwrap().arn;
     let before = world.describe("s").await.unwrap();
@@ -83,7 +83,7 @@ async fn an_update_of_metadata_makes_no_version_and_has_a_later_date() {
 }
 
 #[tokio::test]
-async fn an_update_with_a_value_is_a_new_current_version() {
+async fn value_update_creates_current_version() {
     let world = World::new();
     world.create_with("s", &token("v1"), Some("one")).await.unwrap();
     let two = || UpdateSecretInput { secret_string: bytes("two"), description: text("d"), ..update("s", "v2") };
@@ -108,7 +108,7 @@ async fn an_update_with_a_value_is_a_new_current_version() {
 }
 
 #[tokio::test]
-async fn an_update_knows_the_default_key_only() {
+async fn update_accepts_default_key_and_rejects_unknown() {
     let world = World::new();
     world.create("s", Some("one")).await.unwrap();
     for key in ["", "alias/aws/secretsmanager", "07070707-0707-0707-0707-070707070707"] {
@@ -122,7 +122,7 @@ async fn an_update_knows_the_default_key_only() {
 }
 
 #[tokio::test]
-async fn an_update_says_what_is_wrong_in_the_order_of_aws() {
+async fn update_reports_errors_in_aws_order() {
     let world = World::new();
     let both = |id: &str| UpdateSecretInput {
         secret_string: bytes("a"),
@@ -142,7 +142,7 @@ async fn an_update_says_what_is_wrong_in_the_order_of_aws() {
 }
 
 #[tokio::test]
-async fn an_update_is_planned_again_when_its_secret_is_made_anew() {
+async fn update_is_replanned_if_secret_is_recreated() {
     let world = World::new();
     let old = world.create("s", Some("one")).await.unwrap().arn;
     world.before_next_proposal(move |replication| {
@@ -158,7 +158,7 @@ async fn an_update_is_planned_again_when_its_secret_is_made_anew() {
 }
 
 #[tokio::test]
-async fn a_restored_secret_serves_again() {
+async fn restored_secret_is_readable() {
     let world = World::new();
     let arn = world.create("s", Some("one")).await.unwrap().arn;
     world.tag("s", &[("env", Some("p"))]).await.unwrap();
@@ -179,7 +179,7 @@ async fn a_restored_secret_serves_again() {
 }
 
 #[tokio::test]
-async fn tags_are_set_by_key_and_keep_their_order() {
+async fn tags_are_upserted_and_keep_their_order() {
     let world = World::new();
     let arn = world.create("s", None).await.unwrap().arn;
     assert_eq!(world.tags("s").await, None);
@@ -196,7 +196,7 @@ async fn tags_are_set_by_key_and_keep_their_order() {
 }
 
 #[tokio::test]
-async fn tags_keep_to_their_rules() {
+async fn invalid_tags_are_rejected() {
     let world = World::new();
     world.create("s", None).await.unwrap();
     assert_eq!(world.tag("s", &[("aws:x", None)]).await.unwrap_err().code, ErrorCode::InvalidParameter);
@@ -212,7 +212,7 @@ async fn tags_keep_to_their_rules() {
 }
 
 #[tokio::test]
-async fn tags_of_a_scheduled_or_missing_secret_are_refused() {
+async fn tagging_deleted_or_missing_secret_fails() {
     let world = World::new();
     let missing = is(ErrorCode::ResourceNotFound, NOT_FOUND);
     assert_eq!(refused(world.tag("s", &[("x", None)]).await), missing);
@@ -225,7 +225,7 @@ async fn tags_of_a_scheduled_or_missing_secret_are_refused() {
 }
 
 #[tokio::test]
-async fn a_password_is_made_behind_the_door_and_recorded() {
+async fn random_password_is_authenticated_and_audited() {
     let mut world = World::new();
     let proposals = world.cluster.lock().proposals;
     let password = world.read::<GetRandomPassword>(GetRandomPasswordInput::default()).await.unwrap().random_password;

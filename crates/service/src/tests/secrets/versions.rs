@@ -62,7 +62,7 @@ async fn four() -> World {
 }
 
 #[tokio::test]
-async fn versions_are_listed_in_the_order_of_creation_and_deprecated_ones_on_request() {
+async fn versions_list_in_creation_order() {
     let world = four().await;
     let listed = world.versions(versions("s")).await.unwrap();
     assert_eq!((listed.name.as_str(), listed.next_token.as_deref()), ("s", None));
@@ -78,7 +78,7 @@ async fn versions_are_listed_in_the_order_of_creation_and_deprecated_ones_on_req
 }
 
 #[tokio::test]
-async fn pages_hold_every_version_once() {
+async fn pages_list_every_version_once() {
     let world = four().await;
     for (include_deprecated, expected) in [(false, 2_usize), (true, 4)] {
         for size in 1..=5 {
@@ -108,7 +108,7 @@ async fn pages_hold_every_version_once() {
 }
 
 #[tokio::test]
-async fn a_token_of_another_listing_of_versions_is_refused() {
+async fn token_of_another_listing_is_rejected() {
     let world = four().await;
     world.create("other", Some("x")).await.unwrap();
     let first = ListSecretVersionIdsInput { max_results: Some(1), ..versions("s") };
@@ -129,7 +129,7 @@ async fn a_token_of_another_listing_of_versions_is_refused() {
 }
 
 #[tokio::test]
-async fn versions_of_an_empty_a_scheduled_and_a_missing_secret() {
+async fn listing_handles_empty_deleted_and_missing_secrets() {
     let world = World::new();
     world.create("s", None).await.unwrap();
     assert!(world.versions(versions("s")).await.unwrap().versions.is_empty());
@@ -141,7 +141,7 @@ async fn versions_of_an_empty_a_scheduled_and_a_missing_secret() {
 }
 
 #[tokio::test]
-async fn a_rotation_moves_current_and_a_second_move_takes_it_back() {
+async fn current_label_moves_and_moves_back() {
     let world = World::new();
     world.create_with("s", &token("v1"), Some("one")).await.unwrap();
     world.put("s", &token("v2"), "two", &["AWSPENDING"]).await.unwrap();
@@ -159,7 +159,7 @@ async fn a_rotation_moves_current_and_a_second_move_takes_it_back() {
 }
 
 #[tokio::test]
-async fn moves_that_aws_refuses_are_refused_in_its_words() {
+async fn invalid_moves_return_aws_errors() {
     let world = four().await;
     let before = world.describe("s").await.unwrap();
     let (v3, v4) = (token("v3"), token("v4"));

@@ -94,7 +94,7 @@ async fn tag(world: &World, name: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_tells_what_is_there_and_then_each_change_of_values() {
+async fn watch_sends_existing_secrets_then_changes() {
     let world = World::new();
     world.create("b", Some("v")).await.unwrap();
     world.create("a", None).await.unwrap();
@@ -126,7 +126,7 @@ async fn a_watch_tells_what_is_there_and_then_each_change_of_values() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_may_be_for_a_name_of_no_secret_yet_and_for_metadata() {
+async fn watch_covers_future_names_and_metadata() {
     let world = World::new();
     world.create("other", Some("v")).await.unwrap();
     let input = WatchSecretsInput { include_metadata_changes: true, ..named(&["prod/db"]) };
@@ -140,7 +140,7 @@ async fn a_watch_may_be_for_a_name_of_no_secret_yet_and_for_metadata() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_goes_on_where_an_earlier_one_has_ended_and_begins_anew_where_it_cannot() {
+async fn watch_resumes_or_resets() {
     let world = World::new();
     for name in ["a", "b", "c", "d"] {
         world.create(name, Some("v")).await.unwrap();
@@ -172,7 +172,7 @@ async fn a_watch_goes_on_where_an_earlier_one_has_ended_and_begins_anew_where_it
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_reader_gets_the_newest_change_alone() {
+async fn slow_reader_gets_only_latest_change() {
     let world = World::new();
     world.create("a", Some("v")).await.unwrap();
     let mut watch = watch(&world, root(), everything()).await;
@@ -190,7 +190,7 @@ async fn a_slow_reader_gets_the_newest_change_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_may_no_longer_be_seen_is_gone_and_no_later_change_is_told() {
+async fn revoked_access_looks_like_deletion() {
     let people = People::new();
     for name in ["a", "b"] {
         people.world.create(name, Some("v")).await.unwrap();
@@ -218,7 +218,7 @@ async fn what_may_no_longer_be_seen_is_gone_and_no_later_change_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_ends_with_the_right_to_list_and_with_the_credential() {
+async fn watch_closes_when_permission_or_credential_is_revoked() {
     let people = People::new();
     people.world.create("a", Some("v")).await.unwrap();
     people.allow_all(DESCRIBE);
@@ -238,7 +238,7 @@ async fn a_watch_ends_with_the_right_to_list_and_with_the_credential() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_value_has_a_record_and_goes_with_the_right_to_read_it() {
+async fn values_are_audited_and_need_read_permission() {
     let people = People::new();
     people.world.create("a", Some("first value")).await.unwrap();
     people.allow_all(&format!("{DESCRIBE},{GET}"));
@@ -279,7 +279,7 @@ async fn is_readable(watch: &mut Watched, with_value: bool) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_of_the_right_to_read_a_value_is_told_with_values_and_without() {
+async fn readability_changes_are_reported() {
     for include_values in [false, true] {
         let people = People::new();
         let (key, arn) = people.key(None).await;
@@ -311,7 +311,7 @@ async fn a_change_of_the_right_to_read_a_value_is_told_with_values_and_without()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watcher_that_is_behind_the_remembered_deletions_hears_everything_anew() {
+async fn watcher_behind_pruned_deletions_is_reset() {
     let world = World::new();
     for name in ["a", "b", "c"] {
         world.create(name, Some("v")).await.unwrap();
@@ -334,7 +334,7 @@ async fn a_watcher_that_is_behind_the_remembered_deletions_hears_everything_anew
 }
 
 #[tokio::test(start_paused = true)]
-async fn silence_is_confirmed_only_with_a_quorum() {
+async fn progress_messages_require_quorum() {
     let world = World::new();
     let mut watch = watch(&world, root(), everything()).await;
     assert_eq!(synced(&mut watch).await.0, ["synced"]);
@@ -346,7 +346,7 @@ async fn silence_is_confirmed_only_with_a_quorum() {
 }
 
 #[tokio::test]
-async fn a_watch_is_for_something_and_within_its_bounds() {
+async fn invalid_watch_requests_are_rejected() {
     let world = World::new();
     let refused = async |input| Watch::begin(node(&world), root(), input).await.err().unwrap().code;
     let prefixes = |prefixes: Vec<String>| WatchSecretsInput { name_prefixes: prefixes, ..Default::default() };
@@ -411,7 +411,7 @@ async fn withheld_value_leaves_an_access_denied_record() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn names_of_watches_are_charged() {
+async fn watched_names_count_toward_memory_budget() {
     let people = People::new();
     let pipeline = node(&people.world);
     let input = WatchSecretsInput { secret_ids: vec!["n".repeat(512); 1_000], ..Default::default() };

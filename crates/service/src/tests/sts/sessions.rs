@@ -183,7 +183,7 @@ impl Device {
 }
 
 #[tokio::test]
-async fn a_session_may_do_what_its_role_may_now() {
+async fn session_has_current_role_permissions() {
     let people = People::new().await;
     let app = people.assume(&people.ann, assume()).await.unwrap();
     assert_eq!(people.who(&app).await.unwrap(), "arn:aws:sts::123456789012:assumed-role/app/night");
@@ -204,7 +204,7 @@ async fn a_session_may_do_what_its_role_may_now() {
 }
 
 #[tokio::test]
-async fn records_tell_the_session_that_a_request_belongs_to() {
+async fn audit_records_identify_the_session() {
     let people = People::new().await;
     let last = || people.world.trail.records().pop().unwrap().record;
     let device = people.device().await;
@@ -229,7 +229,7 @@ async fn records_tell_the_session_that_a_request_belongs_to() {
 }
 
 #[tokio::test]
-async fn what_a_session_is_given_only_takes_away() {
+async fn session_policy_only_restricts() {
     let people = People::new().await;
     let list = document(r#"{"Effect":"Allow","Action":"secretsmanager:List*","Resource":"*"}"#);
     let limited = AssumeRoleInput { policy: Some(list), ..assume() };
@@ -258,7 +258,7 @@ async fn what_a_session_is_given_only_takes_away() {
 }
 
 #[tokio::test]
-async fn only_its_own_cluster_takes_a_token_and_only_as_it_was() {
+async fn tampered_or_foreign_session_token_is_rejected() {
     let people = People::new().await;
     let output = people.write::<AssumeRole>(&people.ann, assume()).await.unwrap();
     let Credentials { access_key_id, secret_access_key, session_token, .. } = output.credentials;
@@ -298,7 +298,7 @@ async fn only_its_own_cluster_takes_a_token_and_only_as_it_was() {
 }
 
 #[tokio::test]
-async fn revoked_sessions_end_at_once_and_new_ones_begin() {
+async fn revocation_affects_only_existing_sessions() {
     let people = People::new().await;
     let app = people.assume(&people.ann, assume()).await.unwrap();
     let own = people.session_token(GetSessionTokenInput::default()).await.unwrap();
@@ -335,7 +335,7 @@ async fn revoked_sessions_end_at_once_and_new_ones_begin() {
 }
 
 #[tokio::test]
-async fn sessions_end_with_the_life_of_the_cluster_that_they_were_begun_in() {
+async fn restore_invalidates_sessions() {
     let people = People::new().await;
     let before = people.session_token(GetSessionTokenInput::default()).await.unwrap();
     people.world.cluster.lock().found();
@@ -349,7 +349,7 @@ async fn sessions_end_with_the_life_of_the_cluster_that_they_were_begun_in() {
 }
 
 #[tokio::test]
-async fn a_write_that_was_decided_before_the_session_was_revoked_is_not_applied() {
+async fn write_fails_after_concurrent_session_revocation() {
     let people = People::new().await;
     people.put(people.role, EVERYTHING);
     let app = people.assume(&people.ann, assume()).await.unwrap();
@@ -368,7 +368,7 @@ async fn a_write_that_was_decided_before_the_session_was_revoked_is_not_applied(
 }
 
 #[tokio::test]
-async fn roles_are_assumed_within_their_limits() {
+async fn assume_role_enforces_limits() {
     let people = People::new().await;
     let lasting = |seconds| AssumeRoleInput { duration_seconds: Some(seconds), ..assume() };
     people.assume(&people.ann, lasting(7_200)).await.unwrap();
@@ -421,7 +421,7 @@ async fn roles_are_assumed_within_their_limits() {
 }
 
 #[tokio::test]
-async fn tags_that_a_session_hands_on_need_leave_too() {
+async fn transitive_tags_require_tag_session_permission() {
     let people = People::new().await;
     people.put(people.role, EVERYTHING);
     let tags = Some(vec![TagInput { key: text("team"), value: text("payroll") }]);
@@ -436,7 +436,7 @@ async fn tags_that_a_session_hands_on_need_leave_too() {
 
 /// `apply` does not know the session policy.
 #[tokio::test]
-async fn a_session_that_is_limited_by_tags_writes_by_those_of_now() {
+async fn session_policy_sees_current_resource_tags() {
     let people = People::new().await;
     people.put(people.role, EVERYTHING);
     let tag = |team: &str| {
@@ -465,7 +465,7 @@ async fn a_session_that_is_limited_by_tags_writes_by_those_of_now() {
 }
 
 #[tokio::test]
-async fn a_code_is_good_once_and_wrong_ones_make_the_device_rest() {
+async fn mfa_codes_are_single_use_and_throttled() {
     let people = People::new().await;
     let phone = people.device().await;
     // The second code that enabled the device is also spent.
@@ -488,7 +488,7 @@ async fn a_code_is_good_once_and_wrong_ones_make_the_device_rest() {
 }
 
 #[tokio::test]
-async fn policies_can_ask_for_mfa_everywhere() {
+async fn policies_can_require_mfa_everywhere() {
     let people = People::new().await;
     let without = r#"{"Effect":"Deny","NotAction":["iam:CreateVirtualMFADevice","iam:EnableMFADevice","sts:*"],"Resource":"*","Condition":{"BoolIfExists":{"aws:MultiFactorAuthPresent":"false"}}}"#;
     people.put(people.user, &format!("{EVERYTHING},{without}"));

@@ -52,7 +52,7 @@ fn virtual_hosted_bucket_needs_level_3() {
 }
 
 #[test]
-fn progress_is_of_the_schedule_that_is_there() {
+fn progress_belongs_to_current_schedule() {
     let mut node = node();
     assert_eq!(note(&mut node, 0), Err(Refusal::Conflict));
     set(&mut node, Some(terms("/backup")));
@@ -73,7 +73,7 @@ fn progress_is_of_the_schedule_that_is_there() {
 }
 
 #[test]
-fn the_first_level_has_no_schedule_and_is_not_taken_back_while_there_is_one() {
+fn schedule_needs_level_2_and_blocks_downgrade() {
     let terms = || Some(terms("/backup"));
     let refused = Node::new().run(Command::SetBackupSchedule(SetBackupSchedule { terms: terms() })).unwrap_err();
     assert!(matches!(refused, Refusal::Api(error) if error.message.contains("needs level 2")));

@@ -7,7 +7,7 @@ use crate::records::edited;
 use crate::support::node::{DEFAULT_KEY, Node, account, bootstrap_command, refused};
 
 #[test]
-fn bootstrap_makes_the_root_principal_and_the_default_key() {
+fn bootstrap_creates_root_and_default_key() {
     let node = Node::new();
     let cluster = node.state.cluster().unwrap();
     assert_eq!((cluster.account, cluster.default_key), (account(), DEFAULT_KEY));
@@ -22,7 +22,7 @@ fn bootstrap_makes_the_root_principal_and_the_default_key() {
 }
 
 #[test]
-fn a_cluster_is_bootstrapped_once() {
+fn second_bootstrap_is_rejected() {
     let mut node = Node::new();
     let before = node.state.cluster().cloned();
     let second = Proposal { principal: Principal::System, ..node.proposal(Command::Bootstrap(bootstrap_command())) };
@@ -31,7 +31,7 @@ fn a_cluster_is_bootstrapped_once() {
 }
 
 #[test]
-fn a_repeated_bootstrap_proposal_answers_as_the_first_did() {
+fn bootstrap_retry_is_idempotent() {
     let mut node = Node::empty();
     let proposal = Proposal { principal: Principal::System, ..node.proposal(Command::Bootstrap(bootstrap_command())) };
     assert_eq!(node.apply(proposal.clone()), Ok(Applied::Bootstrapped));
@@ -39,7 +39,7 @@ fn a_repeated_bootstrap_proposal_answers_as_the_first_did() {
 }
 
 #[test]
-fn nothing_is_written_before_the_bootstrap() {
+fn writes_before_bootstrap_conflict() {
     let mut node = Node::empty();
     assert_eq!(node.create("a", "1", Some("v")), Err(Refusal::Conflict));
     assert_eq!(node.create("a", "2", None), Err(Refusal::Conflict));
@@ -47,7 +47,7 @@ fn nothing_is_written_before_the_bootstrap() {
 }
 
 #[test]
-fn a_command_of_another_account_is_decided_again() {
+fn command_from_unknown_account_conflicts() {
     let mut node = Node::new();
     let create = Command::CreateSecret(node.create_command("a", "1", None));
     let stranger = Principal::Root("999999999999".parse().unwrap());
@@ -56,7 +56,7 @@ fn a_command_of_another_account_is_decided_again() {
 }
 
 #[test]
-fn a_decision_older_than_the_key_is_decided_again() {
+fn decision_older_than_key_conflicts() {
     let mut node = Node::new();
     for value in [Some("v"), None] {
         let create = Command::CreateSecret(node.create_command("a", "1", value));
@@ -67,7 +67,7 @@ fn a_decision_older_than_the_key_is_decided_again() {
 }
 
 #[test]
-fn a_change_of_the_key_or_of_a_credential_outdates_earlier_decisions() {
+fn key_or_credential_change_invalidates_decisions() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     let decided_at = node.index;
@@ -95,7 +95,7 @@ fn a_change_of_the_key_or_of_a_credential_outdates_earlier_decisions() {
 }
 
 #[test]
-fn a_value_under_an_unknown_key_is_decided_again() {
+fn value_under_unknown_key_conflicts() {
     let mut node = Node::new();
     let mut create = node.create_command("a", "1", Some("v"));
     create.value.as_mut().unwrap().key.0[0] ^= 1;
@@ -104,13 +104,13 @@ fn a_value_under_an_unknown_key_is_decided_again() {
 
 #[test]
 #[should_panic(expected = "log index 1 comes after 1")]
-fn a_log_index_that_does_not_increase_stops_the_node() {
+fn non_increasing_log_index_panics() {
     let mut node = Node::new();
     let proposal = node.proposal(Command::Bootstrap(bootstrap_command()));
     let _ = node.state.apply(1, node.appended(proposal));
 }
 
 #[test]
-fn an_empty_state_keeps_its_invariants() {
+fn empty_state_satisfies_invariants() {
     assert_eq!(State::default().invariants(), Ok(()));
 }

@@ -52,7 +52,7 @@ fn certificates(id: u64) -> NodeCertificates {
 }
 
 #[test]
-fn an_authority_follows_the_one_before_it_which_is_trusted_until_it_is_dropped() {
+fn previous_ca_is_trusted_until_dropped() {
     let mut node = node();
     assert_eq!(set(&mut node, vec![new(2)]), Err(Refusal::Conflict));
     assert_eq!(set(&mut node, vec![new(1)]), Ok(Applied::BootNoted));
@@ -79,7 +79,7 @@ fn an_authority_follows_the_one_before_it_which_is_trusted_until_it_is_dropped()
 }
 
 #[test]
-fn of_two_authorities_both_come_or_none() {
+fn setting_two_cas_is_atomic() {
     let mut node = node();
     let server = |number| NewAuthority { role: AuthorityRole::Server, ..new(number) };
     assert_eq!(set(&mut node, vec![new(1), server(2)]), Err(Refusal::Conflict));
@@ -90,7 +90,7 @@ fn of_two_authorities_both_come_or_none() {
 }
 
 #[test]
-fn the_key_of_an_authority_is_sealed_again_with_the_others() {
+fn ca_key_is_resealed() {
     let mut node = node();
     set(&mut node, vec![new(1)]).unwrap();
     let key = SealedKey::Authority(ROLE);
@@ -106,7 +106,7 @@ fn the_key_of_an_authority_is_sealed_again_with_the_others() {
 }
 
 #[test]
-fn a_fall_of_the_level_takes_first_authorities_and_reports_along_and_nothing_else() {
+fn downgrade_drops_only_initial_cas_and_reports() {
     let mut node = node();
     set(&mut node, vec![new(1)]).unwrap();
     node.run(Command::NoteCertificates(NoteCertificates { certificates: certificates(3) })).unwrap();
@@ -122,7 +122,7 @@ fn a_fall_of_the_level_takes_first_authorities_and_reports_along_and_nothing_els
 }
 
 #[test]
-fn an_authority_of_clients_that_was_removed_is_trusted_by_no_member() {
+fn removed_client_ca_is_untrusted_everywhere() {
     let mut node = node();
     let change = |node: &mut Node, certificate: &str, trusted| {
         let certificate = certificate.into();
@@ -148,7 +148,7 @@ fn an_authority_of_clients_that_was_removed_is_trusted_by_no_member() {
 }
 
 #[test]
-fn the_certificates_of_a_removed_member_are_forgotten() {
+fn removed_member_certificates_are_dropped() {
     let mut node = node();
     for id in [3, 4] {
         node.run(Command::NoteCertificates(NoteCertificates { certificates: certificates(id) })).unwrap();

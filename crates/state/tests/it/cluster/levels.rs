@@ -17,7 +17,7 @@ fn bootstrap_at(level: Level) -> Command {
 }
 
 #[test]
-fn a_cluster_begins_with_the_level_of_its_first_command() {
+fn bootstrap_sets_initial_level() {
     assert_eq!(Node::new().state.level(), Level::FIRST);
     let mut node = Node::empty();
     assert_eq!(node.run(bootstrap_at(Level::NEWEST)), Ok(Applied::Bootstrapped));
@@ -26,7 +26,7 @@ fn a_cluster_begins_with_the_level_of_its_first_command() {
 }
 
 #[test]
-fn a_command_above_the_level_is_refused_and_changes_nothing() {
+fn command_above_current_level_is_rejected() {
     let mut node = Node::new();
     let earlier = node.state.clone();
     let command = bootstrap_at(SECOND);
@@ -41,7 +41,7 @@ fn a_command_above_the_level_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn a_level_changes_by_one_step_from_where_it_is() {
+fn level_changes_one_step_at_a_time() {
     let mut node = Node::new();
     for (from, to) in [(2, 3), (2, 1), (1, 3), (1, 0)] {
         assert_eq!(set(&mut node, from, to, false), Err(Refusal::Conflict), "{from} to {to}");
@@ -56,7 +56,7 @@ fn a_level_changes_by_one_step_from_where_it_is() {
 }
 
 #[test]
-fn a_hold_stays_until_the_level_changes() {
+fn hold_lasts_until_level_changes() {
     let mut node = Node::new();
     set(&mut node, 1, 2, false).unwrap();
     set(&mut node, 2, 2, true).unwrap();
@@ -66,7 +66,7 @@ fn a_hold_stays_until_the_level_changes() {
 }
 
 #[test]
-fn the_first_level_leaves_nothing_that_an_older_program_does_not_know() {
+fn level_1_state_suits_older_releases() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     set(&mut node, 1, 1, true).unwrap();
@@ -79,7 +79,7 @@ fn the_first_level_leaves_nothing_that_an_older_program_does_not_know() {
 }
 
 #[test]
-fn a_fall_forgets_the_results_of_earlier_proposals_and_applies_none_again() {
+fn downgrade_drops_results_without_reapplying() {
     let mut node = Node::new();
     set(&mut node, 1, 2, false).unwrap();
     let create = Command::CreateSecret(node.create_command("a", "1", Some("v")));

@@ -20,7 +20,7 @@ fn tags(count: usize) -> Vec<Tag> {
 }
 
 #[test]
-fn a_quota_has_its_default_until_it_is_set_within_its_bounds() {
+fn quota_has_default_and_bounds() {
     let mut node = Node::new();
     for quota in Quota::ALL.iter().copied() {
         assert_eq!(node.state.quota(quota), quota.default_value());
@@ -37,14 +37,14 @@ fn a_quota_has_its_default_until_it_is_set_within_its_bounds() {
 }
 
 #[test]
-fn nothing_is_set_before_the_cluster() {
+fn set_quota_before_bootstrap_conflicts() {
     let mut node = Node::empty();
     let outcome = node.run(Command::SetQuota(SetQuota { quota: Quota::TagsPerKey, value: 7 }));
     assert_eq!(outcome, Err(Refusal::Conflict));
 }
 
 #[test]
-fn a_quota_voids_no_decision() {
+fn quota_change_keeps_decisions_valid() {
     let mut node = Node::new();
     let earlier = node.state.clone();
     let command = node.create_command("a", "1", Some("v"));
@@ -56,7 +56,7 @@ fn a_quota_voids_no_decision() {
 }
 
 #[test]
-fn the_quotas_are_one_record_that_comes_with_the_first_that_is_set() {
+fn first_override_creates_single_quota_record() {
     let mut node = Node::new();
     let mut store = records_of(&node.state);
     let is_quotas = |key: &&state::RecordKey| key.kind == RecordKind::Quotas;
@@ -80,7 +80,7 @@ fn the_quotas_are_one_record_that_comes_with_the_first_that_is_set() {
 }
 
 #[test]
-fn a_lowered_quota_of_versions_removes_none_and_the_next_put_makes_room() {
+fn lowered_version_quota_applies_on_next_put() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     for version in 2..=20 {
@@ -117,7 +117,7 @@ fn a_lowered_quota_of_versions_removes_none_and_the_next_put_makes_room() {
 }
 
 #[test]
-fn a_lowered_quota_of_labels_lets_those_that_are_there_move() {
+fn existing_labels_move_under_lowered_quota() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.put("a", "2", "v", "one two three four").unwrap();
@@ -133,7 +133,7 @@ fn a_lowered_quota_of_labels_lets_those_that_are_there_move() {
 }
 
 #[test]
-fn tags_of_a_secret_go_by_the_quota_however_they_come() {
+fn tag_quota_applies_to_create_and_tag() {
     let mut node = Node::new();
     let create = |node: &mut Node, name: &str, count: usize| {
         let command = CreateSecret { tags: tags(count), ..node.create_command(name, "1", None) };
@@ -159,7 +159,7 @@ fn tags_of_a_secret_go_by_the_quota_however_they_come() {
 }
 
 #[test]
-fn a_region_has_so_many_secrets_replicas_among_them() {
+fn regional_secret_quota_counts_replicas() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.create("b", "1", Some("v")).unwrap();
@@ -195,7 +195,7 @@ fn replicate(node: &mut Node, secret: &str, regions: &[&str]) -> Outcome {
 }
 
 #[test]
-fn a_secret_has_so_many_replicas() {
+fn replica_quota_is_enforced() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     set(&mut node, Quota::ReplicasPerSecret, 1);
@@ -209,7 +209,7 @@ fn a_secret_has_so_many_replicas() {
 }
 
 #[test]
-fn keys_go_by_their_quotas() {
+fn key_quotas_are_enforced() {
     let mut node = Node::new();
     let [one, other] = [1, 2].map(|number| node.create_key(number));
     node.create_alias("a", one).unwrap();

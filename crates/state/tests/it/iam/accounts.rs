@@ -90,7 +90,7 @@ impl Node {
 }
 
 #[test]
-fn the_key_of_a_new_root_is_not_taken_when_its_term_was_retired_meanwhile() {
+fn root_key_under_retired_term_conflicts() {
     let mut node = Node::new();
     let before = node.index;
     let keyring = SetKeyring { revision: 1, sealed: bytes("keyring"), terms: bytes("terms"), retires: true };
@@ -103,7 +103,7 @@ fn the_key_of_a_new_root_is_not_taken_when_its_term_was_retired_meanwhile() {
 }
 
 #[test]
-fn an_account_has_a_root_of_its_own_and_an_id_that_is_given_once() {
+fn account_has_own_root_and_unique_id() {
     let mut node = Node::with_tenant();
     let state = &node.state;
     let access_key = state.access_key(&key("AKIATENANT")).unwrap();
@@ -134,7 +134,7 @@ fn an_account_has_a_root_of_its_own_and_an_id_that_is_given_once() {
 }
 
 #[test]
-fn there_are_no_more_accounts_than_may_be() {
+fn account_limit_is_enforced() {
     let mut node = Node::with_tenant();
     let record = records_of(&node.state).into_values().find_map(|record| match record {
         Record::Account(account) => Some(account),
@@ -160,7 +160,7 @@ fn there_are_no_more_accounts_than_may_be() {
 }
 
 #[test]
-fn names_of_one_account_are_free_in_another() {
+fn names_are_scoped_to_account() {
     let mut node = Node::with_tenant();
     node.create("a", "1", None).unwrap();
     let command = node.secret_there("a", &[]);
@@ -188,7 +188,7 @@ fn command_of_root() -> Command {
 }
 
 #[test]
-fn nobody_of_a_closed_account_does_anything_and_all_is_there_when_it_is_opened_again() {
+fn closed_account_is_frozen_until_reopened() {
     let mut node = Node::with_tenant();
     node.tenant_changes(IdentityChange::CreateUser(new_user(id(IdentityKind::User, 1), "anna")));
     let anna = node.state.user(&id(IdentityKind::User, 1)).unwrap().principal();
@@ -270,7 +270,7 @@ fn furnished() -> Node {
 }
 
 #[test]
-fn a_window_that_has_ended_leaves_nothing_but_the_id() {
+fn account_purge_leaves_only_the_id() {
     let mut node = furnished();
     let without = records_of(&Node::new().state).len();
     node.account(tenant(), AccountChange::Close { window_days: 7 }).unwrap();
@@ -308,7 +308,7 @@ fn a_window_that_has_ended_leaves_nothing_but_the_id() {
 }
 
 #[test]
-fn a_large_account_goes_step_by_step_and_not_back() {
+fn large_account_purge_is_incremental_and_irreversible() {
     let mut node = furnished();
     for number in 0..limits::PURGED_PER_COMMAND {
         let command = node.secret_there(&format!("s{number}"), &[]);
@@ -326,7 +326,7 @@ fn a_large_account_goes_step_by_step_and_not_back() {
 }
 
 #[test]
-fn whether_somebody_of_another_account_is_there_is_not_told() {
+fn cross_account_principal_existence_is_not_revealed() {
     let mut node = Node::with_tenant();
     node.tenant_changes(IdentityChange::CreateUser(new_user(id(IdentityKind::User, 1), "anna")));
     node.create("a", "1", None).unwrap();
@@ -357,7 +357,7 @@ fn whether_somebody_of_another_account_is_there_is_not_told() {
 }
 
 #[test]
-fn what_is_of_no_account_is_found_out() {
+fn records_without_account_are_detected() {
     let node = furnished();
     let gone = edited(&node.state, |_, record| {
         if let Record::Account(account) = record {
@@ -369,7 +369,7 @@ fn what_is_of_no_account_is_found_out() {
 
 /// A snapshot sends records in key order, and the receiver rejects a snapshot in any other order.
 #[test]
-fn records_of_every_kind_are_in_the_order_of_their_keys() {
+fn records_are_sorted_by_key() {
     let mut node = Node::with_tenant();
     node.create("a", "1", Some("v1")).unwrap();
     let seed = b"sealed".as_slice().into();

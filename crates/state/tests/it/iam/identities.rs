@@ -33,7 +33,7 @@ fn names(node: &Node, principal: &Principal) -> (Vec<String>, Option<String>) {
 }
 
 #[test]
-fn a_user_has_its_own_policies_those_of_its_groups_and_a_boundary() {
+fn user_has_own_group_and_boundary_policies() {
     let mut node = Node::new();
     let (anna, readers) = (node.create_user("anna"), node.create_group("readers"));
     let (own, boundary) = (node.create_policy("own", "s:Own"), node.create_policy("most", "s:Most"));
@@ -55,7 +55,7 @@ fn a_user_has_its_own_policies_those_of_its_groups_and_a_boundary() {
 }
 
 #[test]
-fn a_namesake_inherits_nothing() {
+fn recreated_user_inherits_nothing() {
     let mut node = Node::new();
     let anna = node.create_user("anna");
     node.put_inline(anna, "all", document("*")).unwrap();
@@ -95,7 +95,7 @@ fn a_namesake_inherits_nothing() {
 }
 
 #[test]
-fn policies_of_secrets_and_keys_know_whom_they_name_and_refuse_who_is_not_there() {
+fn resource_policies_bind_to_existing_principals() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     let target = node.secret("a").arn.clone();
@@ -126,7 +126,7 @@ fn policies_of_secrets_and_keys_know_whom_they_name_and_refuse_who_is_not_there(
 }
 
 #[test]
-fn names_are_unique_ignoring_case_and_found_in_their_own() {
+fn name_uniqueness_ignores_case_but_lookup_does_not() {
     let mut node = Node::new();
     let anna = node.create_user("Anna");
     let other = id(IdentityKind::User, 99);
@@ -150,7 +150,7 @@ fn names_are_unique_ignoring_case_and_found_in_their_own() {
 }
 
 #[test]
-fn arns_are_found_as_they_are_written_and_no_other_way() {
+fn arn_lookup_is_exact() {
     let mut node = Node::new();
     let anna = id(IdentityKind::User, 99);
     node.change_identity(I::CreateUser(NewUser { path: path("/a/b/"), ..new_user(anna, "anna") })).unwrap();
@@ -189,7 +189,7 @@ fn arns_are_found_as_they_are_written_and_no_other_way() {
 }
 
 #[test]
-fn nothing_goes_before_what_belongs_to_it() {
+fn delete_fails_while_dependents_exist() {
     let mut node = Node::new();
     let (anna, readers, role) = (node.create_user("anna"), node.create_group("readers"), node.create_role("reader"));
     let policy = node.create_policy("read", "s:A");
@@ -246,7 +246,7 @@ fn nothing_goes_before_what_belongs_to_it() {
 }
 
 #[test]
-fn what_is_not_there_is_named() {
+fn missing_entities_get_specific_errors() {
     let mut node = Node::new();
     let (anna, group) = (node.create_user("anna"), node.create_group("readers"));
     let name = policy_name("none");
@@ -275,7 +275,7 @@ fn what_is_not_there_is_named() {
 }
 
 #[test]
-fn tags_keep_the_case_of_their_keys_and_are_found_without() {
+fn tag_keys_preserve_case_but_match_without() {
     let mut node = Node::new();
     let anna = node.create_user("anna");
     node.change_identity(I::Tag { of: anna, tags: vec![tag("Team", "a"), tag("x", "1")] }).unwrap();
@@ -289,7 +289,7 @@ fn tags_keep_the_case_of_their_keys_and_are_found_without() {
 
 /// Each quota allows exactly its limit.
 #[test]
-fn quotas_are_those_of_aws() {
+fn quotas_match_aws() {
     let mut node = Node::new();
     let (anna, group, role) = (node.create_user("anna"), node.create_group("g"), node.create_role("r"));
     for number in 0..limits::ACCESS_KEYS_PER_USER {
@@ -353,7 +353,7 @@ fn spaced_outside_strings(text: &str) -> Arc<str> {
 }
 
 #[test]
-fn an_account_has_so_many_of_each_kind_and_no_more() {
+fn per_account_identity_quotas_are_enforced() {
     let quotas: [(IdentityKind, usize, R); 3] = [
         (IdentityKind::Group, limits::GROUPS_PER_ACCOUNT, R::GroupQuota),
         (IdentityKind::Role, limits::ROLES_PER_ACCOUNT, R::RoleQuota),
@@ -384,7 +384,7 @@ fn an_account_has_so_many_of_each_kind_and_no_more() {
 }
 
 #[test]
-fn last_uses_are_no_changes_of_access_and_go_with_their_keys() {
+fn last_use_leaves_access_unchanged_and_follows_key() {
     let mut node = Node::new();
     let anna = node.create_user("anna");
     node.create_access_key(Owner::User(anna), "AKIAANNA").unwrap();
@@ -417,7 +417,7 @@ fn last_uses_are_no_changes_of_access_and_go_with_their_keys() {
 }
 
 #[test]
-fn credentials_prove_who_has_them_as_he_is_called_now() {
+fn credentials_resolve_to_current_principal_name() {
     let mut node = Node::new();
     let (anna, role) = (node.create_user("anna"), node.create_role("reader"));
     node.create_access_key(Owner::User(anna), "AKIAANNA").unwrap();
@@ -509,7 +509,7 @@ impl Basis {
 }
 
 #[test]
-fn every_change_that_a_users_decision_rests_on_voids_it() {
+fn relevant_changes_invalidate_user_decisions() {
     let basis = Basis::new();
     let Basis { anna, group, free_group, policies: [own, of_group, _, most, _], .. } = basis;
     let principal = user_of(&basis.node, anna);
@@ -545,7 +545,7 @@ fn every_change_that_a_users_decision_rests_on_voids_it() {
 }
 
 #[test]
-fn every_change_that_a_sessions_decision_rests_on_voids_it() {
+fn relevant_changes_invalidate_session_decisions() {
     let basis = Basis::new();
     let Basis { role, policies: [_, _, of_role, _, most], .. } = basis;
     let principal = role_of(&basis.node, role);
@@ -568,7 +568,7 @@ fn every_change_that_a_sessions_decision_rests_on_voids_it() {
 }
 
 #[test]
-fn the_end_of_a_credential_voids_what_root_decided_and_nothing_else_does() {
+fn only_credential_revocation_invalidates_root_decisions() {
     let basis = Basis::new();
     let root = Principal::Root(account());
     for change in [
@@ -588,7 +588,7 @@ fn the_end_of_a_credential_voids_what_root_decided_and_nothing_else_does() {
 }
 
 #[test]
-fn what_a_decision_does_not_rest_on_leaves_it_in_force() {
+fn unrelated_changes_keep_decisions_valid() {
     let basis = Basis::new();
     let Basis { anna, other, free_group, role, policies: [own, _, of_role, _, _], unused, .. } = basis;
     let principal = user_of(&basis.node, anna);
@@ -621,7 +621,7 @@ fn what_a_decision_does_not_rest_on_leaves_it_in_force() {
 
 /// A command that targets an identity conflicts if the identity has changed since it was decided.
 #[test]
-fn a_change_of_an_identity_voids_what_was_decided_about_it() {
+fn identity_change_invalidates_commands_targeting_it() {
     let basis = Basis::new();
     let Basis { anna, group, role, policies: [own, ..], .. } = basis;
     let touch = |of| I::Tag { of, tags: vec![tag("a", "b")] };
@@ -691,7 +691,7 @@ fn a_change_of_an_identity_voids_what_was_decided_about_it() {
 }
 
 #[test]
-fn a_change_for_another_account_is_a_conflict() {
+fn change_for_unknown_account_conflicts() {
     let mut node = Node::new();
     let change = I::CreateUser(new_user(id(IdentityKind::User, 1), "anna"));
     let account = "999999999999".parse().unwrap();

@@ -722,7 +722,7 @@ fn from_env<T: std::str::FromStr>(variable: &str) -> Option<T> {
 }
 
 #[test]
-fn random_histories_of_identities_are_those_of_the_model() {
+fn random_identity_histories_match_model() {
     let cases = 40 * from_env::<u32>("CONCLAVE_TEST_SCALE").unwrap_or(1);
     let seed: u64 = from_env("CONCLAVE_TEST_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
     let mut bytes = [0; 32];
@@ -746,7 +746,7 @@ fn random_histories_of_identities_are_those_of_the_model() {
 
 /// The generator must reach every possible outcome, or the randomized test would prove little.
 #[test]
-fn random_histories_of_identities_come_upon_everything() {
+fn random_identity_histories_cover_all_outcomes() {
     let mut runner = TestRunner::new_with_rng(
         Config { failure_persistence: None, ..Config::default() },
         TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]),

@@ -55,7 +55,7 @@ fn provider(url: &str) -> ProviderFacts {
 }
 
 #[test]
-fn a_revocation_is_a_change_of_whose_sessions_end() {
+fn session_revocation_changes_the_principal() {
     let mut node = Node::new();
     let (anna, app) = (user(&mut node, "anna"), role(&mut node));
     let before = node.index;
@@ -73,7 +73,7 @@ fn a_revocation_is_a_change_of_whose_sessions_end() {
 }
 
 #[test]
-fn what_a_limited_session_was_allowed_rests_on_the_policies_that_limit_it() {
+fn limited_session_decisions_depend_on_session_policies() {
     let mut node = Node::new();
     let app = role(&mut node);
     let policy = id(IdentityKind::Policy, node.index + 1);
@@ -88,7 +88,7 @@ fn what_a_limited_session_was_allowed_rests_on_the_policies_that_limit_it() {
 }
 
 #[test]
-fn a_code_is_good_once_and_never_after_a_later_one() {
+fn mfa_codes_are_single_use_and_ordered() {
     let mut node = Node::new();
     let anna = user(&mut node, "anna");
     device(&mut node, SERIAL);
@@ -112,7 +112,7 @@ fn a_code_is_good_once_and_never_after_a_later_one() {
 }
 
 #[test]
-fn wrong_codes_have_a_device_rest_longer_and_longer() {
+fn wrong_mfa_codes_increase_lockout() {
     let mut node = Node::new();
     let anna = user(&mut node, "anna");
     device(&mut node, SERIAL);
@@ -143,7 +143,7 @@ fn wrong_codes_have_a_device_rest_longer_and_longer() {
 }
 
 #[test]
-fn a_device_is_of_one_user_who_stays_as_long_as_it() {
+fn mfa_device_has_one_user_and_blocks_deletion() {
     let mut node = Node::new();
     let (anna, bert) = (user(&mut node, "anna"), user(&mut node, "bert"));
     device(&mut node, SERIAL);
@@ -172,7 +172,7 @@ fn a_device_is_of_one_user_who_stays_as_long_as_it() {
 }
 
 #[test]
-fn seeds_are_among_the_sealed_keys() {
+fn mfa_seeds_are_resealed() {
     let mut node = Node::new();
     device(&mut node, SERIAL);
     let key = SealedKey::MfaSeed(SERIAL.into());
@@ -183,7 +183,7 @@ fn seeds_are_among_the_sealed_keys() {
 }
 
 #[test]
-fn the_credential_of_a_review_is_sealed_again_and_outlasts_changes_of_the_provider() {
+fn token_review_credential_survives_reseal_and_update() {
     let mut node = Node::new();
     let facts = provider("idp.example/a");
     let review = TokenReview {
@@ -215,7 +215,7 @@ fn the_credential_of_a_review_is_sealed_again_and_outlasts_changes_of_the_provid
 }
 
 #[test]
-fn providers_come_change_and_go() {
+fn oidc_provider_create_update_delete() {
     let mut node = Node::new();
     let facts = provider("idp.example/a");
     node.change_identity(I::CreateOidcProvider(facts.clone())).unwrap();

@@ -7,7 +7,7 @@ use crate::support::kms::{alias, create_key_command, key, refused_by_key};
 use crate::support::node::{HOUR_MS, Node, START, namespace, namespace_of};
 
 #[test]
-fn an_alias_names_one_key_at_a_time() {
+fn alias_refers_to_one_key() {
     let mut node = Node::new();
     let [one, other] = [1, 2].map(|number| node.create_key(number));
     node.create_alias("app", one).unwrap();
@@ -26,7 +26,7 @@ fn an_alias_names_one_key_at_a_time() {
 }
 
 #[test]
-fn a_key_about_to_go_gets_no_alias_and_keeps_those_that_it_has() {
+fn pending_deletion_key_only_keeps_existing_aliases() {
     let mut node = Node::new();
     let [going, other] = [1, 2].map(|number| node.create_key(number));
     node.create_alias("kept", going).unwrap();
@@ -43,7 +43,7 @@ fn a_key_about_to_go_gets_no_alias_and_keeps_those_that_it_has() {
 }
 
 #[test]
-fn aliases_are_of_regions_and_listed_in_order() {
+fn aliases_are_regional_and_sorted() {
     let mut node = Node::new();
     let elsewhere = namespace_of("eu-west-1");
     let one = node.create_key(1);
@@ -71,7 +71,7 @@ fn aliases_are_of_regions_and_listed_in_order() {
 }
 
 #[test]
-fn a_key_has_so_many_aliases() {
+fn alias_quota_is_enforced() {
     let mut node = Node::new();
     let [one, other] = [1, 2].map(|number| node.create_key(number));
     for number in 0..limits::ALIASES_PER_KEY {
@@ -84,7 +84,7 @@ fn a_key_has_so_many_aliases() {
 }
 
 #[test]
-fn what_was_decided_before_the_alias_moved_is_decided_again() {
+fn alias_update_invalidates_earlier_decisions() {
     let mut node = Node::new();
     let [one, other] = [1, 2].map(|number| node.create_key(number));
     node.create_alias("app", one).unwrap();

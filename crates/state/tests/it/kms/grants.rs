@@ -13,7 +13,7 @@ use crate::support::kms::{grant, grant_id, refused_by_key, terms};
 use crate::support::node::{Node, account, namespace};
 
 #[test]
-fn grants_are_listed_in_the_order_in_which_they_came() {
+fn grants_are_listed_in_creation_order() {
     let mut node = Node::new();
     let [one, other] = [1, 2].map(|number| node.create_key(number));
     let [plain, owned] = [terms(None, "a", None), terms(None, "a", Some("owner"))];
@@ -37,7 +37,7 @@ fn grants_are_listed_in_the_order_in_which_they_came() {
 }
 
 #[test]
-fn a_grant_with_a_name_is_made_once() {
+fn named_grant_is_idempotent() {
     let mut node = Node::new();
     let [one, other] = [1, 2].map(|number| node.create_key(number));
     let named = terms(Some("n"), "a", None);
@@ -56,7 +56,7 @@ fn a_grant_with_a_name_is_made_once() {
 }
 
 #[test]
-fn the_end_of_a_grant_is_a_change_of_its_key_and_its_beginning_is_none() {
+fn only_grant_revocation_changes_the_key() {
     let mut node = Node::new();
     let id = node.create_key(1);
     let made = node.key(id).changed_at;
@@ -74,7 +74,7 @@ fn the_end_of_a_grant_is_a_change_of_its_key_and_its_beginning_is_none() {
 }
 
 #[test]
-fn a_key_has_so_many_grants() {
+fn grant_quota_is_enforced() {
     // The default matches AWS and would take too long to reach.
     assert_eq!(Quota::GrantsPerKey.default_value(), 50_000);
     let last = 2_000;
@@ -113,7 +113,7 @@ fn finds(node: &Node, key: KeyId, grantee: &str, wanted: &GrantUse<'_>, after: O
 }
 
 #[test]
-fn a_grant_is_found_by_exactly_the_uses_that_it_permits() {
+fn grant_lookup_matches_exactly_the_permitted_uses() {
     use GrantOperation::{CreateGrant, Decrypt, DescribeKey, Encrypt, RetireGrant};
     let texts = ["", "a=1", "a=1 b=2", "b=2", "a=2", "a=1 b=2 c=3", "b=2 c=3"];
     let subset = |text| GrantConstraints { subset: Some(pairs(text)), equals: None };
@@ -197,6 +197,6 @@ fn steps_among(count: u32) -> u64 {
 }
 
 #[test]
-fn ten_times_the_grants_take_no_more_steps() {
+fn lookup_cost_is_independent_of_grant_count() {
     assert_eq!(steps_among(2_000), steps_among(200));
 }

@@ -22,7 +22,7 @@ fn tag(number: usize) -> Tag {
 }
 
 #[test]
-fn a_key_is_found_in_its_region_and_the_key_of_the_bootstrap_in_every_one() {
+fn keys_are_regional_except_the_bootstrap_key() {
     let mut node = Node::new();
     let one = node.create_key(2);
     let other = CreateKey { namespace: namespace_of("eu-west-1"), ..create_key_command(9) };
@@ -44,7 +44,7 @@ fn a_key_is_found_in_its_region_and_the_key_of_the_bootstrap_in_every_one() {
 }
 
 #[test]
-fn an_id_that_is_taken_is_drawn_again() {
+fn duplicate_key_id_conflicts() {
     let mut node = Node::new();
     node.create_key(2);
     assert_eq!(node.run(Command::CreateKey(create_key_command(2))), Err(Refusal::Conflict));
@@ -56,7 +56,7 @@ fn an_id_that_is_taken_is_drawn_again() {
 
 /// Follows AWS's table of key states, operation by operation.
 #[test]
-fn each_change_is_refused_in_the_states_that_the_table_says() {
+fn changes_follow_aws_key_state_table() {
     use KeyRefusal::{Disabled, NotPendingDeletion, PendingDeletion};
 
     let reader = terms(None, "reader", None);
@@ -99,7 +99,7 @@ fn each_change_is_refused_in_the_states_that_the_table_says() {
 }
 
 #[test]
-fn a_key_of_the_service_is_nobodys_to_change() {
+fn service_managed_key_cannot_be_changed() {
     let mut node = Node::new();
     for change in [
         KeyChange::Enable,
@@ -123,7 +123,7 @@ fn a_key_of_the_service_is_nobodys_to_change() {
 }
 
 #[test]
-fn the_key_of_the_service_comes_with_its_alias_and_only_once() {
+fn service_key_is_created_once_with_alias() {
     let mut node = Node::new();
     let own = |number| CreateKey {
         manager: KeyManager::Service,
@@ -147,7 +147,7 @@ fn the_key_of_the_service_comes_with_its_alias_and_only_once() {
 }
 
 #[test]
-fn disabling_and_deletion_end_where_aws_says() {
+fn disable_and_delete_transitions_match_aws() {
     let mut node = Node::new();
     let id = node.create_key(1);
     node.change_key(id, KeyChange::Disable).unwrap();
@@ -168,7 +168,7 @@ fn disabling_and_deletion_end_where_aws_says() {
 }
 
 #[test]
-fn tags_and_policies_have_bounds() {
+fn tag_and_policy_limits_are_enforced() {
     let mut node = Node::new();
     let id = node.create_key(1);
     let many = |count| (0..count).map(tag).collect::<Vec<_>>();
@@ -193,7 +193,7 @@ fn tags_and_policies_have_bounds() {
 }
 
 #[test]
-fn a_rotation_adds_material_and_keeps_the_old() {
+fn rotation_adds_material_and_keeps_old() {
     let mut node = Node::new();
     let id = node.create_key(1);
     node.pass(HOUR_MS);
@@ -220,7 +220,7 @@ fn a_rotation_adds_material_and_keeps_the_old() {
 }
 
 #[test]
-fn a_key_rotates_by_itself_when_its_period_is_over_and_it_is_enabled() {
+fn enabled_key_rotates_when_due() {
     let mut node = Node::new();
     let id = node.create_key(1);
     assert_eq!(node.change_key(id, rotate(2, RotationKind::Automatic)), Err(Refusal::Conflict), "no period");
@@ -258,7 +258,7 @@ fn purge(node: &mut Node, not_after: Timestamp) {
 }
 
 #[test]
-fn a_key_is_destroyed_when_both_clocks_say_that_its_window_has_ended() {
+fn key_destruction_needs_both_clocks() {
     let mut node = Node::new();
     let [gone, kept, cancelled] = [1, 2, 3].map(|number| node.create_key(number));
     node.create_alias("gone", gone).unwrap();
@@ -327,7 +327,7 @@ fn secrets_outlive_their_key() {
 }
 
 #[test]
-fn only_so_many_destroyed_keys_are_remembered() {
+fn destroyed_key_tombstones_are_bounded() {
     let mut node = Node::new();
     let ids = |batch: u16| {
         (0..64_u16).map(move |at| {
@@ -365,7 +365,7 @@ fn only_so_many_destroyed_keys_are_remembered() {
 }
 
 #[test]
-fn keyrings_follow_upon_each_other() {
+fn keyring_revisions_are_sequential() {
     let mut node = Node::new();
     let set = |revision, bytes: usize| {
         Command::SetKeyring(SetKeyring {
@@ -399,7 +399,7 @@ fn sealed_of(node: &Node, key: &SealedKey) -> Arc<[u8]> {
 }
 
 #[test]
-fn keys_are_sealed_again_in_their_places_and_nothing_counts_as_changed() {
+fn reseal_does_not_count_as_change() {
     let mut node = Node::new();
     let own = node.create_key(1);
     node.change_key(own, rotate(2, RotationKind::OnDemand)).unwrap();
@@ -431,7 +431,7 @@ fn keys_are_sealed_again_in_their_places_and_nothing_counts_as_changed() {
 }
 
 #[test]
-fn a_reseal_after_the_end_of_its_key_is_remembered_as_the_last_entry_with_the_material() {
+fn reseal_after_destruction_updates_last_material_index() {
     let mut node = Node::new();
     let gone = node.create_key(1);
     let material = SealedKey::Material { key: gone, number: 1 };
@@ -451,7 +451,7 @@ fn a_reseal_after_the_end_of_its_key_is_remembered_as_the_last_entry_with_the_ma
 }
 
 #[test]
-fn what_was_sealed_before_terms_were_retired_is_a_conflict() {
+fn data_sealed_under_retired_term_conflicts() {
     let mut node = Node::new();
     let own = node.create_key(1);
     let before = node.index;
@@ -505,7 +505,7 @@ fn example() -> Node {
 }
 
 #[test]
-fn keys_and_what_belongs_to_them_are_rebuilt_from_their_records() {
+fn keys_round_trip_through_records() {
     let mut node = example();
     let copy = rebuilt(node.state.records()).unwrap();
     assert_eq!(copy, node.state);
@@ -523,7 +523,7 @@ fn keys_and_what_belongs_to_them_are_rebuilt_from_their_records() {
 }
 
 #[test]
-fn nothing_that_belongs_to_a_key_is_loaded_without_it() {
+fn dependent_records_without_key_are_rejected() {
     let state = example().state;
     let own = state.encryption_key(&key(1)).unwrap().uid;
     for kind in [RecordKind::Alias, RecordKind::Grant, RecordKind::Rewrap] {
@@ -536,7 +536,7 @@ fn nothing_that_belongs_to_a_key_is_loaded_without_it() {
 }
 
 #[test]
-fn records_that_contradict_each_other_are_refused() {
+fn inconsistent_key_records_are_rejected() {
     let state = example().state;
     let destroyed_again = edited(&state, |_, record| {
         if let Record::DestroyedKey(destroyed) = record {

@@ -56,7 +56,7 @@ fn secret_of_four() -> Node {
 }
 
 #[test]
-fn another_key_takes_the_labelled_versions_along_and_drops_their_old_wraps() {
+fn key_change_rewraps_labelled_versions() {
     let mut node = secret_of_four();
     let own = of(node.create_key(1), 1);
     let before = ["1", "2", "3", "4"].map(|version| value(&node, "s", version));
@@ -74,7 +74,7 @@ fn another_key_takes_the_labelled_versions_along_and_drops_their_old_wraps() {
 }
 
 #[test]
-fn other_labelled_versions_than_those_that_were_wrapped_are_a_conflict() {
+fn mismatched_rewrap_set_conflicts() {
     let mut node = secret_of_four();
     let own = of(node.create_key(1), 1);
     let before = node.secret("s").clone();
@@ -107,7 +107,7 @@ fn other_labelled_versions_than_those_that_were_wrapped_are_a_conflict() {
 }
 
 #[test]
-fn what_was_decided_before_the_secret_came_under_another_key_is_a_conflict() {
+fn key_change_invalidates_earlier_decisions() {
     let mut node = secret_of_four();
     let own = of(node.create_key(1), 1);
     let put = node.proposal(Command::PutSecretValue(node.put_command("s", "5", "v5", "AWSCURRENT")));
@@ -132,7 +132,7 @@ fn what_was_decided_before_the_secret_came_under_another_key_is_a_conflict() {
 }
 
 #[test]
-fn versions_are_left_under_their_key_only_if_it_is_what_it_was() {
+fn skipping_rewrap_requires_unchanged_key() {
     let mut node = secret_of_four();
     let own = of(node.create_key(1), 1);
     change_key_of(&mut node, rewrap(own, &["2", "3", "4"])).unwrap();
@@ -154,7 +154,7 @@ fn versions_are_left_under_their_key_only_if_it_is_what_it_was() {
 }
 
 #[test]
-fn a_value_and_another_key_come_in_one_command() {
+fn value_and_key_change_atomically() {
     let mut node = secret_of_four();
     let own = of(node.create_key(1), 1);
     let update = UpdateSecret {
@@ -171,7 +171,7 @@ fn a_value_and_another_key_come_in_one_command() {
 }
 
 #[test]
-fn a_placeholder_has_nothing_to_be_wrapped() {
+fn placeholder_needs_no_wrap() {
     let mut node = Node::new();
     let own = of(node.create_key(1), 1);
     node.create("s", "1", Some("v1")).unwrap();
@@ -188,7 +188,7 @@ fn a_placeholder_has_nothing_to_be_wrapped() {
 }
 
 #[test]
-fn a_replica_shows_the_new_wraps() {
+fn replica_sees_new_wraps() {
     let mut node = Node::new();
     let own = of(node.create_key(1), 1);
     node.create("s", "1", Some("v1")).unwrap();
@@ -227,7 +227,7 @@ fn writes_under(node: &Node, by: KeyVersion) -> Vec<Proposal> {
 }
 
 #[test]
-fn nothing_is_written_under_a_key_after_its_disable() {
+fn disabled_key_blocks_writes() {
     let mut node = Node::new();
     node.create("s", "1", Some("v1")).unwrap();
     let own = of(node.create_key(1), 1);
@@ -252,7 +252,7 @@ fn nothing_is_written_under_a_key_after_its_disable() {
 }
 
 #[test]
-fn data_keys_do_not_leave_a_key_after_its_disable() {
+fn disabled_key_blocks_rewrap_to_another_key() {
     let mut node = Node::new();
     let [from, to] = [1, 2].map(|number| of(node.create_key(number), 1));
     let create = state::CreateSecret { value: Some(sealed_under("v", from)), ..node.create_command("s", "1", None) };
@@ -272,7 +272,7 @@ fn data_keys_do_not_leave_a_key_after_its_disable() {
 /// Lists key changes, and whether each invalidates root's earlier writes under the key. All of them invalidate root's
 /// earlier changes to the key itself.
 #[test]
-fn every_change_that_takes_something_makes_older_decisions_void() {
+fn restrictive_key_changes_invalidate_earlier_writes() {
     let changes = [
         (KeyChange::Description("d".into()), false),
         (KeyChange::Policy("{ }".into()), true),
@@ -302,7 +302,7 @@ fn every_change_that_takes_something_makes_older_decisions_void() {
 }
 
 #[test]
-fn changes_that_do_not_concern_a_writer_void_nothing_however_many_they_are() {
+fn unrelated_key_changes_never_invalidate_writes() {
     let mut node = Node::new();
     node.create("s", "1", Some("v1")).unwrap();
     let id = node.create_key(1);
@@ -362,7 +362,7 @@ fn run(node: &mut Node, step: RewrapDataKeys) -> Outcome {
 }
 
 #[test]
-fn a_rotation_begins_a_rewrap_that_goes_on_where_it_stood() {
+fn rotation_starts_resumable_rewrap() {
     let mut node = Node::new();
     let id = node.create_key(1);
     for name in ["a", "b", "c"] {
@@ -415,7 +415,7 @@ fn a_rotation_begins_a_rewrap_that_goes_on_where_it_stood() {
 }
 
 #[test]
-fn a_rewrap_stops_with_its_key_and_begins_anew_with_the_next_rotation() {
+fn rewrap_stops_with_key_and_restarts_on_rotation() {
     let mut node = Node::new();
     let id = node.create_key(1);
     let value = Some(sealed_under("v", of(id, 1)));
@@ -437,7 +437,7 @@ fn a_rewrap_stops_with_its_key_and_begins_anew_with_the_next_rotation() {
 }
 
 #[test]
-fn a_write_that_saw_the_material_before_the_rotation_is_decided_again() {
+fn write_under_old_material_conflicts() {
     let mut node = Node::new();
     node.create("s", "1", Some("v1")).unwrap();
     let id = node.create_key(1);
@@ -449,7 +449,7 @@ fn a_write_that_saw_the_material_before_the_rotation_is_decided_again() {
 }
 
 #[test]
-fn the_same_token_means_the_same_value_whatever_wraps_it() {
+fn token_idempotency_survives_rewrap() {
     let mut node = Node::new();
     let own = of(node.create_key(1), 1);
     node.create("s", "1", Some("v1")).unwrap();

@@ -54,7 +54,7 @@ fn rotation(node: &Node) -> Rotation {
 }
 
 #[test]
-fn a_rotation_begins_with_a_version_that_has_no_value() {
+fn rotation_starts_with_placeholder() {
     let mut node = node();
     let before = node.secret("a").clone();
     let (arn, version, stages) = written(&rotate(&mut node, "2", days(30)));
@@ -74,7 +74,7 @@ fn a_rotation_begins_with_a_version_that_has_no_value() {
 }
 
 #[test]
-fn the_rotations_token_fills_the_placeholder_once() {
+fn rotation_token_fills_placeholder_once() {
     let mut node = node();
     rotate(&mut node, "2", None).unwrap();
     let (_, version, stages) = written(&node.put("a", "2", "v2", "AWSPENDING"));
@@ -93,7 +93,7 @@ fn the_rotations_token_fills_the_placeholder_once() {
 }
 
 #[test]
-fn a_rotation_ends_when_current_moves_to_what_it_has_made() {
+fn moving_current_completes_rotation() {
     let mut node = node();
     rotate(&mut node, "2", days(30)).unwrap();
     node.put("a", "2", "v2", "AWSPENDING").unwrap();
@@ -111,7 +111,7 @@ fn a_rotation_ends_when_current_moves_to_what_it_has_made() {
 }
 
 #[test]
-fn another_rotation_waits_for_the_one_under_way() {
+fn concurrent_rotation_is_rejected() {
     let mut node = node();
     rotate(&mut node, "2", days(30)).unwrap();
     let before = node.secret("a").clone();
@@ -132,7 +132,7 @@ fn another_rotation_waits_for_the_one_under_way() {
 }
 
 #[test]
-fn a_version_of_another_write_is_no_rotation() {
+fn token_of_existing_version_is_rejected() {
     let mut node = node();
     let before = node.secret("a").clone();
     let outcome = rotate(&mut node, "1", days(30));
@@ -143,7 +143,7 @@ fn a_version_of_another_write_is_no_rotation() {
 }
 
 #[test]
-fn without_a_function_nothing_is_changed() {
+fn rotation_without_function_changes_nothing() {
     let mut node = node();
     let before = node.secret("a").clone();
     let outcome = rotate_again(&mut node, "2");
@@ -153,7 +153,7 @@ fn without_a_function_nothing_is_changed() {
 }
 
 #[test]
-fn a_configuration_alone_makes_no_version() {
+fn configuration_alone_creates_no_version() {
     let mut node = node();
     let later = RotateSecret { immediately: false, ..command(&node, "2", days(30)) };
     let (_, version, stages) = written(&node.run(Command::RotateSecret(later.clone())));
@@ -170,7 +170,7 @@ fn a_configuration_alone_makes_no_version() {
 }
 
 #[test]
-fn another_value_counts_as_a_rotation_for_the_next_date_only() {
+fn manual_write_resets_only_the_schedule() {
     let mut node = node();
     let later = RotateSecret { immediately: false, ..command(&node, "2", days(30)) };
     node.run(Command::RotateSecret(later)).unwrap();
@@ -185,7 +185,7 @@ fn another_value_counts_as_a_rotation_for_the_next_date_only() {
 }
 
 #[test]
-fn a_write_by_hand_abandons_the_placeholder() {
+fn manual_write_abandons_placeholder() {
     let mut node = node();
     rotate(&mut node, "2", days(30)).unwrap();
     node.put("a", "3", "v3", "AWSCURRENT").unwrap();
@@ -205,7 +205,7 @@ fn a_write_by_hand_abandons_the_placeholder() {
 }
 
 #[test]
-fn a_write_by_hand_leaves_what_may_be_in_force() {
+fn manual_write_keeps_pending_after_set_secret() {
     let mut node = node();
     rotate(&mut node, "2", days(30)).unwrap();
     node.put("a", "2", "v2", "AWSPENDING").unwrap();
@@ -216,7 +216,7 @@ fn a_write_by_hand_leaves_what_may_be_in_force() {
 }
 
 #[test]
-fn a_secret_without_a_value_can_be_rotated() {
+fn secret_without_value_can_rotate() {
     let mut node = Node::new();
     node.create("a", "1", None).unwrap();
     rotate(&mut node, "2", None).unwrap();
@@ -226,7 +226,7 @@ fn a_secret_without_a_value_can_be_rotated() {
 }
 
 #[test]
-fn cancelling_keeps_the_configuration_and_what_was_begun() {
+fn cancel_keeps_configuration_and_pending_version() {
     let mut node = node();
     assert_eq!(written(&cancel(&mut node)).1, None);
     assert_eq!(node.secret("a").rotation, None);
@@ -259,7 +259,7 @@ fn cancelling_keeps_the_configuration_and_what_was_begun() {
 }
 
 #[test]
-fn deletion_ends_rotations_and_restoring_leaves_it_at_that() {
+fn rotation_stays_disabled_after_restore() {
     let mut node = node();
     rotate(&mut node, "2", days(30)).unwrap();
     let configured = rotation(&node);
@@ -274,7 +274,7 @@ fn deletion_ends_rotations_and_restoring_leaves_it_at_that() {
 }
 
 #[test]
-fn quotas_hold_for_placeholders_too() {
+fn version_quota_applies_to_placeholders() {
     let mut node = node();
     for version in 2..=limits::VERSIONS_PER_SECRET {
         node.put("a", &version.to_string(), "v", "AWSCURRENT").unwrap();

@@ -59,7 +59,7 @@ fn result(node: &Node) -> Option<RotationResult> {
 }
 
 #[test]
-fn a_rotation_goes_through_its_steps_and_ends_with_the_new_value() {
+fn rotation_runs_all_steps() {
     let mut node = node();
     let begins = begin(&node);
     change(&mut node, "2", begins.clone()).unwrap();
@@ -81,7 +81,7 @@ fn a_rotation_goes_through_its_steps_and_ends_with_the_new_value() {
 }
 
 #[test]
-fn tries_are_counted_and_the_next_window_takes_up_the_same_version() {
+fn failed_rotation_resumes_in_next_window() {
     let mut node = node();
     let begins = begin(&node);
     change(&mut node, "2", begins).unwrap();
@@ -104,7 +104,7 @@ fn tries_are_counted_and_the_next_window_takes_up_the_same_version() {
 }
 
 #[test]
-fn another_hand_ends_a_rotation() {
+fn external_change_ends_rotation() {
     let under_way = || {
         let mut node = node();
         rotate(&mut node, "2", true).unwrap();
@@ -139,7 +139,7 @@ fn another_hand_ends_a_rotation() {
 }
 
 #[test]
-fn a_test_leaves_nothing_behind() {
+fn test_task_leaves_no_version() {
     let mut node = node();
     let before = node.secret("a").clone();
     rotate(&mut node, "t", false).unwrap();
@@ -158,7 +158,7 @@ fn a_test_leaves_nothing_behind() {
 }
 
 #[test]
-fn what_was_left_is_retried_or_taken_back() {
+fn incomplete_rotation_can_retry_or_roll_back() {
     let mut node = node();
     rotate(&mut node, "2", true).unwrap();
     let later = Some(Timestamp::from_millis(node.now.as_millis() + 60_000));
@@ -189,7 +189,7 @@ fn what_was_left_is_retried_or_taken_back() {
 }
 
 #[test]
-fn a_window_that_finds_no_room_for_a_version_says_why() {
+fn version_quota_failure_is_recorded() {
     let mut node = node();
     for version in 2..=types::limits::VERSIONS_PER_SECRET {
         node.put("a", &version.to_string(), "v", "AWSCURRENT").unwrap();
@@ -201,7 +201,7 @@ fn a_window_that_finds_no_room_for_a_version_says_why() {
 }
 
 #[test]
-fn rotators_are_found_by_their_arns_in_their_own_region() {
+fn rotator_lookup_is_regional() {
     use state::{CreateRotator, DeleteRotator, RotatorKind, RotatorTerms};
 
     use crate::support::node::{namespace, namespace_of};

@@ -23,7 +23,7 @@ fn names_changed(node: &Node, before: &Node) -> Vec<String> {
 }
 
 #[test]
-fn nothing_is_noted_before_the_history_begins_and_it_begins_once() {
+fn history_starts_once_and_omits_earlier_changes() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.create("b", "1", None).unwrap();
@@ -37,7 +37,7 @@ fn nothing_is_noted_before_the_history_begins_and_it_begins_once() {
 }
 
 #[test]
-fn each_change_has_its_index_and_those_of_values_apart() {
+fn value_changes_are_indexed_separately() {
     let mut node = Node::new();
     begin(&mut node, 1);
     node.create("a", "1", Some("v")).unwrap();
@@ -67,7 +67,7 @@ fn each_change_has_its_index_and_those_of_values_apart() {
 }
 
 #[test]
-fn secrets_that_are_gone_are_remembered_for_a_while() {
+fn deleted_secrets_leave_expiring_tombstones() {
     let mut node = Node::at_newest_level();
     begin(&mut node, 1);
     for name in ["a", "b"] {

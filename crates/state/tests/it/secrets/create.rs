@@ -4,7 +4,7 @@ use types::{ErrorCode, SecretArn, SecretId, Tag, ValueKind};
 use crate::support::node::{Node, START, name, namespace, namespace_of, refused, sealed, token, written};
 
 #[test]
-fn a_secret_with_a_value_has_one_current_version() {
+fn create_with_value_has_one_current_version() {
     let mut node = Node::new();
     let (arn, version, stages) = written(&node.create("a", "1", Some("v")));
     assert_eq!((version, stages.as_str()), (Some(token("1")), "AWSCURRENT"));
@@ -15,7 +15,7 @@ fn a_secret_with_a_value_has_one_current_version() {
 }
 
 #[test]
-fn a_secret_without_a_value_has_no_version() {
+fn create_without_value_has_no_version() {
     let mut node = Node::new();
     let (_, version, stages) = written(&node.create("a", "1", None));
     assert_eq!((version, stages.as_str()), (None, ""));
@@ -25,7 +25,7 @@ fn a_secret_without_a_value_has_no_version() {
 }
 
 #[test]
-fn a_secret_is_found_by_number_name_and_full_arn_only() {
+fn lookup_needs_uid_name_or_full_arn() {
     let mut node = Node::new();
     let (arn, ..) = written(&node.create("a/b", "1", Some("v")));
     let secret = node.secret("a/b").clone();
@@ -44,7 +44,7 @@ fn a_secret_is_found_by_number_name_and_full_arn_only() {
 }
 
 #[test]
-fn a_name_is_unique_in_its_namespace() {
+fn name_is_unique_in_namespace() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     let taken = node.create("a", "2", Some("v"));
@@ -61,7 +61,7 @@ fn a_name_is_unique_in_its_namespace() {
 }
 
 #[test]
-fn a_name_that_is_scheduled_for_deletion_is_taken() {
+fn name_stays_reserved_during_recovery_window() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.delete("a", DeleteMode::Window { days: 7 }).unwrap();
@@ -77,7 +77,7 @@ fn a_name_that_is_scheduled_for_deletion_is_taken() {
 }
 
 #[test]
-fn no_tags_at_creation_is_never_tagged() {
+fn create_without_tags_leaves_tags_unset() {
     let mut node = Node::new();
     node.create("a", "1", None).unwrap();
     assert_eq!(node.secret("a").tags, None);
@@ -96,7 +96,7 @@ fn no_tags_at_creation_is_never_tagged() {
 }
 
 #[test]
-fn secrets_are_listed_in_the_order_of_their_creation() {
+fn secrets_are_listed_in_creation_order() {
     let mut node = Node::new();
     for secret in ["c", "a", "b"] {
         node.create(secret, "1", None).unwrap();
@@ -107,7 +107,7 @@ fn secrets_are_listed_in_the_order_of_their_creation() {
 }
 
 #[test]
-fn the_kind_of_a_value_may_change_from_version_to_version() {
+fn value_kind_may_differ_between_versions() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     let mut put = node.put_command("a", "2", "v", "AWSCURRENT");

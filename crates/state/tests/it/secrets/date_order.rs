@@ -27,7 +27,7 @@ fn touch(node: &mut Node, name: &str) {
 type Change = &'static dyn Fn(&mut Node);
 
 #[test]
-fn an_order_follows_the_changes_of_its_own_region_at_their_cost() {
+fn order_updates_incrementally_per_region() {
     let mut node = Node::new();
     for name in ["a", "b", "c", "d"] {
         node.create(name, "1", Some("v")).unwrap();

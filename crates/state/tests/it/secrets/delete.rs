@@ -11,7 +11,7 @@ fn deletion_date(outcome: &state::Outcome) -> Timestamp {
 }
 
 #[test]
-fn a_window_ends_after_its_days_and_the_secret_stays_until_then() {
+fn secret_remains_until_recovery_window_ends() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.pass(HOUR_MS);
@@ -27,7 +27,7 @@ fn a_window_ends_after_its_days_and_the_secret_stays_until_then() {
 }
 
 #[test]
-fn a_second_window_takes_the_place_of_the_first() {
+fn second_delete_replaces_recovery_window() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.delete("a", DeleteMode::Window { days: 7 }).unwrap();
@@ -38,7 +38,7 @@ fn a_second_window_takes_the_place_of_the_first() {
 }
 
 #[test]
-fn force_frees_the_name_in_the_same_command() {
+fn force_delete_frees_name_immediately() {
     let mut node = Node::new();
     for scheduled in [false, true] {
         node.create("a", "1", Some("v")).unwrap();

@@ -23,7 +23,7 @@ fn assert_in_use(node: &Node, outcome: &state::Outcome, version: &str) {
 }
 
 #[test]
-fn a_put_raced_with_the_same_value_is_one_version() {
+fn racing_identical_puts_create_one_version() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let first = node.proposal(Command::PutSecretValue(node.put_command("a", "2", "v2", "AWSCURRENT")));
@@ -41,7 +41,7 @@ fn a_put_raced_with_the_same_value_is_one_version() {
 }
 
 #[test]
-fn a_put_raced_with_another_value_is_refused() {
+fn token_reuse_with_different_value_is_rejected() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.put("a", "2", "v2", "AWSCURRENT").unwrap();
@@ -52,7 +52,7 @@ fn a_put_raced_with_another_value_is_refused() {
 }
 
 #[test]
-fn equal_bytes_of_another_kind_are_another_value() {
+fn value_kind_is_part_of_identity() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let mut put = node.put_command("a", "1", "v1", "AWSCURRENT");
@@ -63,7 +63,7 @@ fn equal_bytes_of_another_kind_are_another_value() {
 }
 
 #[test]
-fn a_repeated_token_does_not_move_labels() {
+fn retry_does_not_move_labels() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.put("a", "2", "v2", "AWSCURRENT").unwrap();
@@ -73,7 +73,7 @@ fn a_repeated_token_does_not_move_labels() {
 }
 
 #[test]
-fn a_create_repeated_with_the_same_content_answers_with_what_exists() {
+fn identical_create_returns_existing_secret() {
     let mut node = Node::new();
     let first = written(&node.create("a", "1", Some("v1")));
     let after = node.secret("a").clone();
@@ -91,7 +91,7 @@ fn a_create_repeated_with_the_same_content_answers_with_what_exists() {
 }
 
 #[test]
-fn a_create_repeated_with_other_content_is_refused_by_its_token() {
+fn create_with_reused_token_is_rejected() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     for value in [Some("other"), None] {
@@ -101,7 +101,7 @@ fn a_create_repeated_with_other_content_is_refused_by_its_token() {
 }
 
 #[test]
-fn a_create_without_a_value_can_be_repeated() {
+fn create_without_value_is_idempotent() {
     let mut node = Node::new();
     let first = written(&node.create("a", "1", None));
     assert_eq!(written(&node.create("a", "1", None)), first);
@@ -121,7 +121,7 @@ fn with_placeholder(state: &State) -> State {
 }
 
 #[test]
-fn a_placeholder_is_filled_by_its_own_token() {
+fn placeholder_is_filled_by_its_token() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.put("a", "2", "v2", "AWSPENDING").unwrap();
@@ -147,7 +147,7 @@ fn a_placeholder_is_filled_by_its_own_token() {
 }
 
 #[test]
-fn a_create_does_not_fill_a_placeholder() {
+fn create_does_not_fill_placeholder() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.put("a", "2", "v2", "AWSPENDING").unwrap();

@@ -39,7 +39,7 @@ fn example() -> Node {
 }
 
 #[test]
-fn a_read_dates_its_version_and_its_secret_and_is_no_change() {
+fn read_updates_only_access_dates() {
     let mut node = example();
     let changed = node.secret("a").last_changed;
     let read = [node.version("a", "2"), node.version("b", "1")];
@@ -51,7 +51,7 @@ fn a_read_dates_its_version_and_its_secret_and_is_no_change() {
 }
 
 #[test]
-fn no_date_goes_back_and_none_is_after_log_time() {
+fn access_dates_are_monotonic_and_capped() {
     let mut node = example();
     node.pass(DAY_MS);
     let (old, new) = (node.version("a", "1"), node.version("a", "2"));
@@ -65,7 +65,7 @@ fn no_date_goes_back_and_none_is_after_log_time() {
 }
 
 #[test]
-fn what_is_gone_is_passed_over() {
+fn deleted_secrets_and_versions_are_skipped() {
     let mut node = example();
     let (gone, kept) = (node.version("b", "1"), node.version("a", "1"));
     node.delete("b", DeleteMode::Force).unwrap();
@@ -75,7 +75,7 @@ fn what_is_gone_is_passed_over() {
 }
 
 #[test]
-fn dates_stay_with_later_changes_and_in_checkpoints() {
+fn access_dates_survive_changes_and_checkpoints() {
     let mut node = example();
     let before = node.state.clone();
     let read = node.version("a", "2");

@@ -37,7 +37,7 @@ impl Node {
 }
 
 #[test]
-fn a_window_ends_when_the_leader_and_the_quorum_say_so() {
+fn purge_needs_leader_and_quorum_clocks() {
     let node = Node::scheduled(7);
     let (uids, end) = (node.uids(), node.days_later(7));
     let before = Timestamp::from_millis(end.as_millis() - 1);
@@ -47,7 +47,7 @@ fn a_window_ends_when_the_leader_and_the_quorum_say_so() {
 }
 
 #[test]
-fn log_time_that_ran_ahead_ends_no_window() {
+fn future_log_time_does_not_trigger_purge() {
     let mut node = Node::scheduled(30);
     let (uids, now) = (node.uids(), node.days_later(8));
     node.now = node.days_later(400);
@@ -57,7 +57,7 @@ fn log_time_that_ran_ahead_ends_no_window() {
 }
 
 #[test]
-fn what_was_restored_or_scheduled_anew_stays() {
+fn restored_or_rescheduled_secrets_survive_purge() {
     let mut node = Node::scheduled(7);
     let (uids, end) = (node.uids(), node.days_later(7));
     node.restore("a").unwrap();
@@ -69,7 +69,7 @@ fn what_was_restored_or_scheduled_anew_stays() {
 }
 
 #[test]
-fn a_purge_leaves_nothing_of_a_secret_and_its_name_is_free() {
+fn purge_removes_secret_and_frees_name() {
     let mut node = Node::scheduled(7);
     let (uids, end) = (node.uids(), node.days_later(7));
     let arn = node.secret("a").arn.clone();
@@ -83,7 +83,7 @@ fn a_purge_leaves_nothing_of_a_secret_and_its_name_is_free() {
 }
 
 #[test]
-fn what_is_due_is_found_in_the_order_of_its_end() {
+fn due_secrets_are_ordered_by_deadline() {
     let mut node = Node::scheduled(30);
     node.delete("c", DeleteMode::Window { days: 7 }).unwrap();
     let uids = node.uids();

@@ -4,7 +4,7 @@ use types::{ErrorCode, Timestamp, limits};
 use crate::support::node::{HOUR_MS, Node, labels, refused, token, written};
 
 #[test]
-fn puts_leave_the_last_two_versions_labelled() {
+fn last_two_versions_stay_labelled() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let (_, version, stages) = written(&node.put("a", "2", "v2", "AWSCURRENT"));
@@ -17,7 +17,7 @@ fn puts_leave_the_last_two_versions_labelled() {
 }
 
 #[test]
-fn a_pending_put_leaves_the_current_version_alone() {
+fn pending_put_keeps_current_version() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let (.., stages) = written(&node.put("a", "2", "v2", "AWSPENDING"));
@@ -29,7 +29,7 @@ fn a_pending_put_leaves_the_current_version_alone() {
 }
 
 #[test]
-fn custom_labels_move_between_versions_by_put() {
+fn put_moves_custom_labels() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.put("a", "2", "v2", "one two three").unwrap();
@@ -41,7 +41,7 @@ fn custom_labels_move_between_versions_by_put() {
 }
 
 #[test]
-fn a_put_that_demotes_a_pending_version_takes_pending_from_it() {
+fn put_removes_pending_from_demoted_version() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.put("a", "2", "v2", "AWSCURRENT AWSPENDING mine").unwrap();
@@ -51,7 +51,7 @@ fn a_put_that_demotes_a_pending_version_takes_pending_from_it() {
 }
 
 #[test]
-fn the_first_version_of_a_secret_is_also_current() {
+fn first_version_becomes_current() {
     let mut node = Node::new();
     node.create("a", "1", None).unwrap();
     let (.., stages) = written(&node.put("a", "2", "v", "AWSPENDING"));
@@ -59,7 +59,7 @@ fn the_first_version_of_a_secret_is_also_current() {
 }
 
 #[test]
-fn twenty_labels_are_the_most_that_a_secret_can_have() {
+fn label_quota_is_enforced() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let twenty: Vec<String> = (1..=limits::STAGING_LABELS_PER_SECRET).map(|n| format!("l{n}")).collect();
@@ -81,7 +81,7 @@ fn full(node: &mut Node) {
 }
 
 #[test]
-fn young_versions_past_the_quota_are_refused() {
+fn put_over_quota_fails_while_versions_are_recent() {
     let mut node = Node::new();
     full(&mut node);
     node.pass(24 * HOUR_MS);
@@ -93,7 +93,7 @@ fn young_versions_past_the_quota_are_refused() {
 }
 
 #[test]
-fn the_oldest_version_without_a_label_makes_room_after_a_day() {
+fn oldest_unlabelled_version_is_evicted_after_a_day() {
     let mut node = Node::new();
     full(&mut node);
     node.pass(24 * HOUR_MS + 1);
@@ -105,7 +105,7 @@ fn the_oldest_version_without_a_label_makes_room_after_a_day() {
 }
 
 #[test]
-fn a_labelled_version_is_never_removed() {
+fn labelled_version_is_never_evicted() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.put("a", "2", "v", "keep").unwrap();
@@ -123,7 +123,7 @@ fn a_labelled_version_is_never_removed() {
 }
 
 #[test]
-fn the_last_change_increases_strictly_and_log_time_does_not_run_ahead() {
+fn last_changed_increases_without_advancing_log_time() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.create("b", "1", Some("v1")).unwrap();
@@ -140,7 +140,7 @@ fn the_last_change_increases_strictly_and_log_time_does_not_run_ahead() {
 }
 
 #[test]
-fn log_time_never_goes_back() {
+fn log_time_is_monotonic() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let start = node.now;
@@ -151,7 +151,7 @@ fn log_time_never_goes_back() {
 }
 
 #[test]
-fn a_secret_scheduled_for_deletion_takes_no_value() {
+fn put_fails_when_scheduled_for_deletion() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     node.delete("a", DeleteMode::Window { days: 7 }).unwrap();
@@ -167,7 +167,7 @@ fn a_secret_scheduled_for_deletion_takes_no_value() {
 }
 
 #[test]
-fn a_target_that_is_gone_is_decided_again() {
+fn put_on_deleted_target_conflicts() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     let old = node.secret("a").arn.clone();

@@ -81,7 +81,7 @@ fn create_in(node: &mut Node, region: &str, secret: &str, value: &str) {
 }
 
 #[test]
-fn a_write_to_the_primary_shows_in_every_region_in_the_same_command() {
+fn primary_write_reaches_all_regions_atomically() {
     let mut node = replicated();
     replicate(&mut node, "a", &[EUROPE], false).unwrap();
     node.put("a", "2", "w", "AWSCURRENT blue").unwrap();
@@ -98,7 +98,7 @@ fn a_write_to_the_primary_shows_in_every_region_in_the_same_command() {
 }
 
 #[test]
-fn a_replica_refuses_writes() {
+fn replica_rejects_writes() {
     let mut node = replicated();
     let arn = secret(&node, WEST, "a").arn.clone();
     let before = records_of(&node.state);
@@ -130,7 +130,7 @@ fn a_replica_refuses_writes() {
 }
 
 #[test]
-fn a_taken_name_fails_until_it_is_forced() {
+fn name_collision_fails_unless_forced() {
     let mut node = Node::new();
     create_in(&mut node, WEST, "a", "other");
     node.create("a", "1", Some("v")).unwrap();
@@ -151,7 +151,7 @@ fn a_taken_name_fails_until_it_is_forced() {
 /// Overwriting a secret requires permission to delete it. The command therefore conflicts if a different secret now has
 /// the name, or if the secret's policy or tags have changed.
 #[test]
-fn force_is_for_the_secrets_that_were_seen() {
+fn force_overwrites_only_authorized_secrets() {
     let mut node = Node::new();
     node.create("a", "1", Some("v")).unwrap();
     // Each needs its own proposal ID, because other proposals are applied in between.
@@ -179,7 +179,7 @@ fn force_is_for_the_secrets_that_were_seen() {
 }
 
 #[test]
-fn force_does_not_reach_into_another_replication() {
+fn force_never_overwrites_replicated_secrets() {
     let mut node = replicated();
     create_in(&mut node, EUROPE, "a", "other");
     let target = secret(&node, EUROPE, "a").arn.clone();
@@ -191,7 +191,7 @@ fn force_does_not_reach_into_another_replication() {
 }
 
 #[test]
-fn a_replicated_secret_cannot_be_deleted_until_its_regions_are_removed() {
+fn replicated_secret_cannot_be_deleted() {
     let mut node = replicated();
     for mode in [DeleteMode::Force, DeleteMode::Window { days: 7 }] {
         let target = node.secret("a").arn.clone();
@@ -208,7 +208,7 @@ fn a_replicated_secret_cannot_be_deleted_until_its_regions_are_removed() {
 }
 
 #[test]
-fn a_promoted_replica_stands_alone_with_all_that_is_wrapped_for_it() {
+fn promotion_keeps_versions_wrapped_for_region() {
     let mut node = replicated();
     for version in 2..5 {
         node.put("a", &version.to_string(), "w", "AWSCURRENT").unwrap();
@@ -251,7 +251,7 @@ fn a_promoted_replica_stands_alone_with_all_that_is_wrapped_for_it() {
 }
 
 #[test]
-fn each_region_has_its_own_dates_of_access() {
+fn access_dates_are_per_region() {
     let mut node = replicated();
     let day = Timestamp::from_millis(node.now.as_millis()).start_of_day();
     let access = state::Access { secret: secret(&node, WEST, "a").uid, part: 0 };
@@ -267,7 +267,7 @@ fn each_region_has_its_own_dates_of_access() {
 }
 
 #[test]
-fn a_checkpoint_holds_of_a_replica_only_what_is_its_own() {
+fn checkpoint_stores_only_replica_specific_data() {
     let mut node = replicated();
     let checkpoint = node.state.clone();
     let mut store = records_of(&checkpoint);
@@ -282,7 +282,7 @@ fn a_checkpoint_holds_of_a_replica_only_what_is_its_own() {
 }
 
 #[test]
-fn a_secret_is_created_with_its_replicas_and_a_retry_shows_them() {
+fn create_with_replicas_is_idempotent() {
     let mut node = Node::new();
     let command =
         state::CreateSecret { add_replicas: add(&[WEST, EUROPE], None), ..node.create_command("a", "1", Some("v")) };
@@ -298,7 +298,7 @@ fn a_secret_is_created_with_its_replicas_and_a_retry_shows_them() {
 }
 
 #[test]
-fn a_region_remembers_a_replica_that_was_removed_and_not_one_that_stands_alone_now() {
+fn removal_leaves_tombstone_but_promotion_does_not() {
     let mut node = Node::new();
     node.run(Command::BeginHistory(state::BeginHistory { id: [1; 16] })).unwrap();
     node.create("a", "1", Some("v")).unwrap();

@@ -53,7 +53,7 @@ fn record(node: &Node) -> Option<ResourcePolicy> {
 }
 
 #[test]
-fn a_policy_is_kept_as_it_was_given_until_it_is_replaced_or_deleted() {
+fn policy_is_stored_verbatim() {
     let mut node = two_secrets();
     assert_eq!(policy(&node), None);
     for text in ["{ }", " {}\n", "{\"ä\":1}"] {
@@ -71,7 +71,7 @@ fn a_policy_is_kept_as_it_was_given_until_it_is_replaced_or_deleted() {
 }
 
 #[test]
-fn what_comes_to_nothing_is_no_change() {
+fn no_op_is_not_a_change() {
     let mut node = two_secrets();
     let before = node.state.clone();
     delete(&mut node).unwrap();
@@ -84,7 +84,7 @@ fn what_comes_to_nothing_is_no_change() {
 }
 
 #[test]
-fn a_policy_outlives_its_window_and_not_its_secret() {
+fn policy_survives_recovery_window_but_not_purge() {
     let mut node = two_secrets();
     put(&mut node, "{}").unwrap();
     node.delete("a", DeleteMode::Window { days: 7 }).unwrap();
@@ -106,7 +106,7 @@ fn a_policy_outlives_its_window_and_not_its_secret() {
 
 /// Covers each way to change a policy, and the commands that conflict as a result.
 #[test]
-fn whatever_was_decided_before_a_change_of_its_secrets_policy_is_decided_again() {
+fn policy_change_invalidates_earlier_decisions() {
     type ChangePolicy = fn(&mut Node) -> Outcome;
     let changes: [ChangePolicy; 3] =
         [|node| put(node, r#"{"a":1}"#), |node| put(node, r#"{"b":1}"#), |node| delete(node)];
@@ -143,7 +143,7 @@ fn whatever_was_decided_before_a_change_of_its_secrets_policy_is_decided_again()
 }
 
 #[test]
-fn a_change_of_a_policy_is_a_change_of_access_and_other_writes_are_none() {
+fn only_policy_writes_change_access() {
     let mut node = two_secrets();
     let mut before = node.state.clone();
     let mut granted = |node: &Node| {
@@ -168,7 +168,7 @@ fn a_change_of_a_policy_is_a_change_of_access_and_other_writes_are_none() {
 }
 
 #[test]
-fn a_change_of_a_secret_does_not_write_its_policy_again() {
+fn secret_change_does_not_rewrite_policy() {
     let mut node = two_secrets();
     put(&mut node, "{}").unwrap();
     let before = node.state.clone();
@@ -191,7 +191,7 @@ fn a_change_of_a_secret_does_not_write_its_policy_again() {
 }
 
 #[test]
-fn a_restart_remembers_a_policy_and_when_one_was_deleted() {
+fn policy_and_tombstone_survive_restart() {
     let mut node = two_secrets();
     put(&mut node, "{}").unwrap();
     assert_eq!(rebuilt(node.state.records()), Ok(node.state.clone()));
@@ -205,7 +205,7 @@ fn a_restart_remembers_a_policy_and_when_one_was_deleted() {
 }
 
 #[test]
-fn a_policy_without_a_secret_or_a_text_is_refused() {
+fn orphaned_or_empty_policy_is_rejected() {
     let mut node = two_secrets();
     put(&mut node, "{}").unwrap();
     let damaged = |change: &dyn Fn(&mut ResourcePolicy)| {
@@ -228,7 +228,7 @@ fn a_policy_without_a_secret_or_a_text_is_refused() {
 }
 
 #[test]
-fn commands_name_the_secret_that_they_are_on() {
+fn commands_report_their_target() {
     let node = two_secrets();
     let arn = node.secret("a").arn.clone();
     assert_eq!(put_command(&arn, "{}").target(), Some(&arn));

@@ -35,7 +35,7 @@ fn shown(node: &Node) -> Option<String> {
 }
 
 #[test]
-fn known_keys_keep_their_place_and_new_ones_come_behind() {
+fn tags_keep_insertion_order() {
     let mut node = Node::new();
     let command = node.create_command("a", "1", None);
     node.run(Command::CreateSecret(CreateSecret { tags: tags("b=1 a=2"), ..command })).unwrap();
@@ -46,7 +46,7 @@ fn known_keys_keep_their_place_and_new_ones_come_behind() {
 }
 
 #[test]
-fn never_tagged_is_not_the_same_as_tagged_no_more() {
+fn never_tagged_differs_from_untagged() {
     let mut node = Node::new();
     node.create("a", "1", None).unwrap();
     untag(&mut node, "x").unwrap();
@@ -58,7 +58,7 @@ fn never_tagged_is_not_the_same_as_tagged_no_more() {
 }
 
 #[test]
-fn what_comes_to_nothing_is_no_change() {
+fn no_op_is_not_a_change() {
     let mut node = Node::new();
     node.create("a", "1", None).unwrap();
     tag(&mut node, "x=1").unwrap();
@@ -71,7 +71,7 @@ fn what_comes_to_nothing_is_no_change() {
 }
 
 #[test]
-fn fifty_tags_are_the_most_that_a_secret_can_have() {
+fn tag_quota_is_enforced() {
     let mut node = Node::new();
     node.create("a", "1", None).unwrap();
     let most: Vec<String> = (0..limits::TAGS_PER_SECRET).map(|n| format!("k{n}=v")).collect();
@@ -86,7 +86,7 @@ fn fifty_tags_are_the_most_that_a_secret_can_have() {
 }
 
 #[test]
-fn tags_of_a_scheduled_secret_stay_and_those_of_a_missing_one_are_decided_again() {
+fn tagging_scheduled_or_missing_secret_fails() {
     let mut node = Node::new();
     node.create("a", "1", None).unwrap();
     tag(&mut node, "x=1").unwrap();

@@ -11,7 +11,7 @@ fn described(node: &Node) -> (Option<&str>, Option<&str>) {
 }
 
 #[test]
-fn metadata_changes_without_a_version_and_with_a_later_date() {
+fn metadata_update_creates_no_version() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let before = node.secret("a").clone();
@@ -25,7 +25,7 @@ fn metadata_changes_without_a_version_and_with_a_later_date() {
 }
 
 #[test]
-fn absent_members_stay_and_empty_ones_go() {
+fn omitted_fields_persist_and_empty_ones_clear() {
     let mut node = Node::new();
     node.create("a", "1", None).unwrap();
     for (description, kms_key_id, expected) in [
@@ -48,7 +48,7 @@ fn absent_members_stay_and_empty_ones_go() {
 }
 
 #[test]
-fn a_value_becomes_the_current_version_together_with_the_metadata() {
+fn value_and_metadata_update_together() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.put("a", "2", "v2", "AWSPENDING mine").unwrap();
@@ -63,7 +63,7 @@ fn a_value_becomes_the_current_version_together_with_the_metadata() {
 }
 
 #[test]
-fn an_update_that_demotes_a_pending_version_takes_pending_from_it() {
+fn update_removes_pending_from_demoted_version() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.put("a", "2", "v2", "AWSCURRENT AWSPENDING mine").unwrap();
@@ -72,7 +72,7 @@ fn an_update_that_demotes_a_pending_version_takes_pending_from_it() {
 }
 
 #[test]
-fn a_token_used_again_changes_nothing_or_is_refused() {
+fn reused_token_is_no_op_or_rejected() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     node.update("a", "2", Some("v2")).unwrap();
@@ -93,7 +93,7 @@ fn a_token_used_again_changes_nothing_or_is_refused() {
 }
 
 #[test]
-fn an_update_keeps_to_the_quotas_and_changes_nothing_past_them() {
+fn update_over_quota_changes_nothing() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     for version in 2..=limits::VERSIONS_PER_SECRET {
@@ -106,7 +106,7 @@ fn an_update_keeps_to_the_quotas_and_changes_nothing_past_them() {
 }
 
 #[test]
-fn a_scheduled_secret_is_not_updated_and_a_missing_one_is_decided_again() {
+fn updating_scheduled_or_missing_secret_fails() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let update = node.update_command("a", "2", Some("v2"));
@@ -120,7 +120,7 @@ fn a_scheduled_secret_is_not_updated_and_a_missing_one_is_decided_again() {
 }
 
 #[test]
-fn a_value_under_a_key_that_is_not_there_is_decided_again() {
+fn value_under_unknown_key_conflicts() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let mut update = node.update_command("a", "2", Some("v2"));
@@ -130,7 +130,7 @@ fn a_value_under_a_key_that_is_not_there_is_decided_again() {
 }
 
 #[test]
-fn a_restored_secret_is_what_it_was() {
+fn restore_preserves_secret() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let before = node.secret("a").clone();
@@ -145,7 +145,7 @@ fn a_restored_secret_is_what_it_was() {
 }
 
 #[test]
-fn restoring_a_live_secret_changes_nothing() {
+fn restoring_live_secret_is_no_op() {
     let mut node = Node::new();
     node.create("a", "1", Some("v1")).unwrap();
     let before = node.secret("a").clone();

@@ -24,7 +24,7 @@ fn invalid(outcome: &Outcome, message: &str) {
 }
 
 #[test]
-fn a_label_that_is_nowhere_is_attached() {
+fn new_label_is_attached() {
     let mut node = three();
     let before = node.secret("a").last_changed;
     let (_, version, labels) = written(&node.move_stage("a", "green", "1", ""));
@@ -34,7 +34,7 @@ fn a_label_that_is_nowhere_is_attached() {
 }
 
 #[test]
-fn a_label_that_is_there_already_is_no_change() {
+fn reattaching_label_is_no_op() {
     let mut node = three();
     let before = node.secret("a").clone();
     for (label, to, from) in [("blue", "3", ""), ("blue", "3", "3"), ("AWSCURRENT", "2", ""), ("AWSCURRENT", "2", "2")]
@@ -45,7 +45,7 @@ fn a_label_that_is_there_already_is_no_change() {
 }
 
 #[test]
-fn a_label_is_not_taken_from_a_version_that_is_not_named() {
+fn move_must_name_source_version() {
     let mut node = three();
     let before = node.secret("a").clone();
     invalid(
@@ -72,7 +72,7 @@ fn a_label_is_not_taken_from_a_version_that_is_not_named() {
 }
 
 #[test]
-fn the_move_of_current_demotes_its_holder_and_leaves_pending_alone() {
+fn moving_current_sets_previous_and_keeps_pending() {
     let mut node = three();
     node.move_stage("a", "AWSPENDING", "2", "").unwrap();
     node.move_stage("a", "AWSCURRENT", "3", "2").unwrap();
@@ -84,7 +84,7 @@ fn the_move_of_current_demotes_its_holder_and_leaves_pending_alone() {
 }
 
 #[test]
-fn other_labels_move_alone() {
+fn other_labels_move_independently() {
     let mut node = three();
     node.move_stage("a", "blue", "1", "3").unwrap();
     assert_eq!(stages(&node), ["AWSPREVIOUS blue", "AWSCURRENT", ""]);
@@ -93,7 +93,7 @@ fn other_labels_move_alone() {
 }
 
 #[test]
-fn a_label_is_detached_from_the_version_that_has_it() {
+fn label_is_detached_from_its_version() {
     let mut node = three();
     node.move_stage("a", "blue", "", "3").unwrap();
     assert_eq!(stages(&node), ["AWSPREVIOUS", "AWSCURRENT", ""]);
@@ -111,7 +111,7 @@ fn a_label_is_detached_from_the_version_that_has_it() {
 }
 
 #[test]
-fn versions_that_do_not_exist_and_none_at_all_are_refused() {
+fn unknown_or_omitted_versions_are_rejected() {
     let mut node = three();
     let before = node.secret("a").clone();
     let unknown = format!("Secrets Manager can't find the specified secret value for VersionId: {}", token("9"));
@@ -130,7 +130,7 @@ fn versions_that_do_not_exist_and_none_at_all_are_refused() {
 }
 
 #[test]
-fn the_label_quota_holds_and_labels_can_still_move_at_it() {
+fn labels_can_move_at_quota() {
     let mut node = three();
     let more: Vec<String> = (1..limits::STAGING_LABELS_PER_SECRET).map(|n| format!("l{n}")).collect();
     node.put("a", "4", "v4", &more.join(" ")).unwrap();
@@ -143,7 +143,7 @@ fn the_label_quota_holds_and_labels_can_still_move_at_it() {
 }
 
 #[test]
-fn labels_of_a_scheduled_secret_stay() {
+fn scheduled_deletion_freezes_labels() {
     let mut node = three();
     node.delete("a", DeleteMode::Window { days: 7 }).unwrap();
     assert_eq!(

@@ -114,22 +114,22 @@ fn a_crash_leaves_the_old_checkpoint_or_the_new_one(second: Second, commands: us
 }
 
 #[test]
-fn a_crash_in_a_difference_leaves_the_old_checkpoint_or_the_new_one() {
+fn incremental_checkpoint_is_crash_atomic() {
     a_crash_leaves_the_old_checkpoint_or_the_new_one(Second::Difference, 600);
 }
 
 #[test]
-fn a_crash_in_a_whole_write_leaves_the_old_checkpoint_or_the_new_one() {
+fn installed_full_checkpoint_is_crash_atomic() {
     a_crash_leaves_the_old_checkpoint_or_the_new_one(Second::Installed, 800);
 }
 
 #[test]
-fn a_crash_in_a_whole_write_that_was_due_leaves_the_old_checkpoint_or_the_new_one() {
+fn periodic_full_checkpoint_is_crash_atomic() {
     a_crash_leaves_the_old_checkpoint_or_the_new_one(Second::Due, 600);
 }
 
 #[test]
-fn a_crash_in_a_rewrite_leaves_one_set_of_files_and_the_state() {
+fn rewrite_is_crash_atomic() {
     let mut history = History::new(5);
     history.run(800);
     let place = SledPlace::holding(&history);
@@ -154,7 +154,7 @@ fn a_crash_in_a_rewrite_leaves_one_set_of_files_and_the_state() {
 }
 
 #[test]
-fn a_store_whose_checkpoint_failed_takes_no_more_until_it_is_opened_again() {
+fn failed_store_rejects_checkpoints_until_reopened() {
     for second in [Second::Difference, Second::Installed] {
         // An incremental checkpoint has no old files to delete.
         let last = (second != Second::Difference).then_some(Step::Swept);
@@ -171,7 +171,7 @@ fn a_store_whose_checkpoint_failed_takes_no_more_until_it_is_opened_again() {
 }
 
 #[test]
-fn a_rewrite_that_fails_leaves_the_store_in_use() {
+fn failed_rewrite_leaves_store_usable() {
     let mut history = History::new(6);
     history.run(200);
     let place = SledPlace::holding(&history);
@@ -189,7 +189,7 @@ fn a_rewrite_that_fails_leaves_the_store_in_use() {
 }
 
 #[test]
-fn a_crash_before_the_first_checkpoint_leaves_an_empty_store() {
+fn crash_before_first_checkpoint_leaves_empty_store() {
     let place = SledPlace::new();
     drop(place.open().unwrap());
     fs::remove_file(marker::path(&place.path())).unwrap();

@@ -49,28 +49,28 @@ fn place_of_two_checkpoints() -> (SledPlace, State) {
 }
 
 #[test]
-fn a_store_without_its_head_is_refused() {
+fn missing_head_is_detected() {
     let place = SledPlace::holding(&history());
     place.tamper(|_, batch| batch.remove(HEAD));
     assert_eq!(place.damage(), Damage::NoHead);
 }
 
 #[test]
-fn an_engine_that_lost_everything_is_refused() {
+fn missing_engine_directory_is_detected() {
     let place = SledPlace::holding(&history());
     fs::remove_dir_all(place.path().join("sled")).unwrap();
     assert_eq!(place.damage(), Damage::NoHead);
 }
 
 #[test]
-fn a_checkpoint_without_its_marker_is_refused() {
+fn missing_marker_is_detected() {
     let place = SledPlace::holding(&history());
     fs::remove_file(marker::path(&place.path())).unwrap();
     assert_eq!(place.damage(), Damage::NoMarker);
 }
 
 #[test]
-fn a_store_that_lost_a_pack_is_refused() {
+fn missing_pack_is_detected() {
     let place = SledPlace::holding(&history());
     // The last pack holds proposal results, so the state would still load without it.
     place.tamper(|entries, tampering| tampering.remove(entries.keys().next_back().unwrap()));
@@ -79,7 +79,7 @@ fn a_store_that_lost_a_pack_is_refused() {
 }
 
 #[test]
-fn a_store_that_lost_an_incremental_checkpoint_is_refused() {
+fn missing_incremental_checkpoint_is_detected() {
     let (place, _) = place_of_two_checkpoints();
     place.tamper(|entries, tampering| {
         for key in entries.keys().filter(|key| PackKey::decode(key).is_some_and(|pack| pack.checkpoint == 2)) {
@@ -102,7 +102,7 @@ fn packs_cannot_be_swapped() {
 }
 
 #[test]
-fn a_pack_does_not_pass_for_one_of_another_checkpoint_or_another_record() {
+fn pack_under_another_key_is_rejected() {
     let (place, _) = place_of_two_checkpoints();
     for change in [
         |pack: PackKey| PackKey { checkpoint: 2, ..pack },
@@ -123,7 +123,7 @@ fn a_pack_does_not_pass_for_one_of_another_checkpoint_or_another_record() {
 /// Checkpoint 2 is written twice on top of the same first checkpoint, and a pack from one attempt is mixed into the
 /// other.
 #[test]
-fn a_pack_of_a_checkpoint_that_was_not_taken_does_not_pass_for_one_that_was() {
+fn pack_from_aborted_checkpoint_is_rejected() {
     let mut history = history();
     let place = SledPlace::holding(&history);
     let other = place.copy();
@@ -143,7 +143,7 @@ fn a_pack_of_a_checkpoint_that_was_not_taken_does_not_pass_for_one_that_was() {
 }
 
 #[test]
-fn an_older_head_is_refused() {
+fn older_head_is_rejected() {
     let mut history = history();
     let place = SledPlace::holding(&history);
     let (store, _) = place.open().unwrap();
@@ -156,7 +156,7 @@ fn an_older_head_is_refused() {
 }
 
 #[test]
-fn counts_that_the_packs_do_not_come_to_are_refused() {
+fn count_mismatch_is_detected() {
     for (what, change) in
         [("records", (|head| head.records -= 1) as fn(&mut CheckpointHead)), ("entries", |head| head.packed += 1)]
     {
@@ -169,7 +169,7 @@ fn counts_that_the_packs_do_not_come_to_are_refused() {
 }
 
 #[test]
-fn a_key_that_is_no_packs_is_refused() {
+fn stray_key_is_detected() {
     for stray in [&b"stray"[..], b"a", b"i", b"p", b"p\0\0\0\0\0\0\0\x01", b"p\xff"] {
         let place = SledPlace::holding(&history());
         place.tamper(|_, tampering| tampering.insert(stray, b"value".to_vec()));
@@ -178,7 +178,7 @@ fn a_key_that_is_no_packs_is_refused() {
 }
 
 #[test]
-fn packs_of_many_chunks_are_loaded_and_the_first_bad_one_is_named() {
+fn multi_chunk_load_reports_first_bad_pack() {
     let mut history = History::new(21);
     history.run(5_000);
     let place = SledPlace::holding(&history);
@@ -234,7 +234,7 @@ fn engine_files(place: &SledPlace) -> Vec<(String, usize)> {
 }
 
 #[test]
-fn flipped_bits_of_the_engine_never_load_as_another_state() {
+fn bit_flips_never_load_wrong_state() {
     let (place, state) = place_of_two_checkpoints();
     for (file, used) in engine_files(&place) {
         let flips = 24;
@@ -245,7 +245,7 @@ fn flipped_bits_of_the_engine_never_load_as_another_state() {
 }
 
 #[test]
-fn cut_files_of_the_engine_never_load_as_another_state() {
+fn truncated_files_never_load_wrong_state() {
     let (place, state) = place_of_two_checkpoints();
     for (file, used) in engine_files(&place) {
         for step in 0..12 {

@@ -15,7 +15,7 @@ fn holds(path: &Path, part: &[u8]) -> bool {
 }
 
 #[test]
-fn what_is_replaced_brings_a_whole_checkpoint() {
+fn superseded_entries_trigger_full_checkpoint() {
     let mut history = History::new(16);
     history.run(100);
     let place = SledPlace::holding(&history);
@@ -44,7 +44,7 @@ fn what_is_replaced_brings_a_whole_checkpoint() {
 }
 
 #[test]
-fn many_checkpoints_bring_a_whole_one() {
+fn checkpoint_count_triggers_full_checkpoint() {
     let mut history = History::new(17);
     history.run(10);
     let place = SledPlace::holding(&history);
@@ -61,7 +61,7 @@ fn many_checkpoints_bring_a_whole_one() {
 }
 
 #[test]
-fn a_rewrite_leaves_nothing_of_the_files_before() {
+fn rewrite_erases_old_data() {
     let mut history = History::new(3);
     history.run(400);
     let place = SledPlace::holding(&history);
@@ -91,7 +91,7 @@ fn a_rewrite_leaves_nothing_of_the_files_before() {
 }
 
 #[test]
-fn a_whole_checkpoint_leaves_the_files_before_it() {
+fn full_checkpoint_deletes_old_files() {
     let (mut large, mut small) = (History::new(21), History::new(22));
     large.run(400);
     small.run(5);
@@ -110,7 +110,7 @@ fn a_whole_checkpoint_leaves_the_files_before_it() {
 
 /// An idle cluster takes no further checkpoint after the one that deleted its records.
 #[test]
-fn files_that_are_mostly_dead_are_written_anew_at_once() {
+fn mostly_dead_files_are_compacted_immediately() {
     let (mut large, mut small) = (History::new(21), History::new(22));
     large.run(400);
     small.run(5);
@@ -139,7 +139,7 @@ fn files_that_are_mostly_dead_are_written_anew_at_once() {
 }
 
 #[test]
-fn the_oldest_term_is_known_after_every_way_to_write() {
+fn oldest_term_is_tracked_across_all_writes() {
     let directory = directory();
     let keyfile = key_service::Keyfile::create(directory.path().join("keyfile")).unwrap();
     let now = types::Timestamp::from_millis(1);

@@ -8,7 +8,7 @@ use state::{RecordKey, RecordKind};
 use super::*;
 
 #[test]
-fn a_difference_to_another_state_than_the_last_checkpoint_is_refused() {
+fn wrong_base_state_is_rejected() {
     let mut history = History::new(10);
     let first = history.run(50);
     let place = SledPlace::holding(&history);
@@ -29,7 +29,7 @@ fn a_difference_to_another_state_than_the_last_checkpoint_is_refused() {
 }
 
 #[test]
-fn the_newest_of_many_checkpoints_wins() {
+fn newest_of_many_checkpoints_wins() {
     let mut history = History::new(13);
     history.run(200);
     let place = SledPlace::holding(&history);
@@ -50,7 +50,7 @@ fn the_newest_of_many_checkpoints_wins() {
 }
 
 #[test]
-fn a_record_that_was_removed_may_come_again() {
+fn deleted_record_can_reappear() {
     let mut history = History::new(14);
     let empty = history.run(1);
     let full = history.run(60);
@@ -68,7 +68,7 @@ fn a_record_that_was_removed_may_come_again() {
 }
 
 #[test]
-fn an_incremental_checkpoint_writes_packs_of_its_own_and_leaves_the_others_alone() {
+fn incremental_checkpoint_keeps_existing_packs() {
     let mut history = history();
     let place = SledPlace::holding(&history);
     let (store, _) = place.open().unwrap();
@@ -85,7 +85,7 @@ fn an_incremental_checkpoint_writes_packs_of_its_own_and_leaves_the_others_alone
 }
 
 #[test]
-fn packs_are_bounded_and_a_large_record_is_one_of_its_own() {
+fn pack_size_is_bounded() {
     let mut history = History::new(15);
     history.run(2_000);
     let place = SledPlace::holding(&history);
@@ -108,7 +108,7 @@ proptest! {
 
     /// Mixes checkpoints of any size, full checkpoints that are due or requested, and restarts.
     #[test]
-    fn a_store_holds_the_last_of_any_checkpoints(
+    fn store_always_loads_latest_checkpoint(
         seed: u64, steps in proptest::collection::vec((0..100_u32, 0..8_u32), 1..40), spare_entries in 0..4_000_u64,
     ) {
         let mut history = History::new(seed);

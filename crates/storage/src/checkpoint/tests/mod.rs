@@ -125,17 +125,17 @@ fn engines(path: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_sled_store_conforms() {
+fn sled_store_conforms() {
     conformance::check_all(SledPlace::new);
 }
 
 #[test]
-fn the_memory_store_conforms() {
+fn memory_store_conforms() {
     conformance::check_all(MemoryDisk::default);
 }
 
 #[test]
-fn a_directory_is_opened_once() {
+fn open_directory_is_locked() {
     let place = SledPlace::new();
     let (store, _) = place.open().unwrap();
     assert!(matches!(place.open(), Err(StateStoreError::Locked(_))));
@@ -144,7 +144,7 @@ fn a_directory_is_opened_once() {
 }
 
 #[test]
-fn the_directory_of_another_cluster_is_named() {
+fn directory_of_another_cluster_is_rejected() {
     let mut place = SledPlace::new();
     drop(place.open().unwrap());
     place.barrier = Arc::new(Barrier::ephemeral(ClusterId([2; 16])));
@@ -152,7 +152,7 @@ fn the_directory_of_another_cluster_is_named() {
 }
 
 #[test]
-fn a_directory_of_an_unknown_format_is_named() {
+fn unknown_format_is_rejected() {
     let place = SledPlace::new();
     drop(place.open().unwrap());
     let marker = marker::path(&place.path());
@@ -164,7 +164,7 @@ fn a_directory_of_an_unknown_format_is_named() {
 }
 
 #[test]
-fn no_name_stands_on_disk() {
+fn no_plaintext_names_on_disk() {
     let place = SledPlace::holding(&history());
     let mut searched = 0;
     let mut directories = vec![place.path()];

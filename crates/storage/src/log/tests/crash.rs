@@ -74,7 +74,7 @@ fn submit(log: &SegmentLog, call: Vec<Change>, done: crate::log::Done) {
 }
 
 #[test]
-fn power_loss_at_every_call_keeps_what_was_acknowledged() {
+fn power_loss_at_every_call_keeps_acked_writes() {
     for_each_seed("power_loss_at_every_call", 6, |seed| {
         let mut crash_at = 1;
         while survives_power_loss(seed, crash_at, 25) {

@@ -25,7 +25,7 @@ fn small_log() -> Files {
 }
 
 #[test]
-fn every_flipped_bit_of_a_log_is_refused_and_named() {
+fn every_bit_flip_is_detected_and_located() {
     let files = small_log();
     assert_eq!(open(&copy(&files), sectors(6)).unwrap().state().last, Some(id(2, 2)));
     let bits: usize = files.iter().map(|(_, bytes)| bytes.len() * 8).sum();
@@ -61,7 +61,7 @@ fn refuses_flipped_bit(directory: &TempDir, files: &Files, bit: usize) {
 }
 
 #[test]
-fn refused_log_is_left_as_it_is() {
+fn corrupt_log_is_not_modified() {
     let mut files = small_log();
     files[0].1[SECTOR_BYTES * 2 + 9] ^= 1;
     let directory = copy(&files);
@@ -70,7 +70,7 @@ fn refused_log_is_left_as_it_is() {
 }
 
 #[test]
-fn segment_that_is_missing_or_short_is_refused() {
+fn missing_or_truncated_segment_is_rejected() {
     let directory = directory();
     let log = open(&directory, sectors(4)).unwrap();
     for index in 0..6 {
@@ -98,7 +98,7 @@ fn segment_that_is_missing_or_short_is_refused() {
 }
 
 #[test]
-fn segments_in_each_others_place_are_refused() {
+fn swapped_segments_are_rejected() {
     let mut files = small_log();
     let (first, second) = files.split_at_mut(1);
     std::mem::swap(&mut first[0].1, &mut second[0].1);
@@ -106,7 +106,7 @@ fn segments_in_each_others_place_are_refused() {
 }
 
 #[test]
-fn every_entry_but_the_damaged_one_is_found_in_a_refused_log() {
+fn salvage_recovers_all_undamaged_entries() {
     let directory = directory();
     let log = open(&directory, sectors(16)).unwrap();
     let written = [entry(1, 0, b"first"), entry(1, 1, &[1; 600]), entry(1, 2, b"third"), entry(2, 3, b"fourth")];
@@ -155,7 +155,7 @@ fn without_sectors(files: &Files, lost: u32) -> Files {
 }
 
 #[test]
-fn torn_last_batch_is_cut_and_the_log_goes_on() {
+fn torn_last_batch_is_discarded() {
     let files = log_with_a_large_batch(false);
     for lost in 0..16 {
         let directory = copy(&without_sectors(&files, lost));
@@ -170,7 +170,7 @@ fn torn_last_batch_is_cut_and_the_log_goes_on() {
 }
 
 #[test]
-fn torn_batch_with_another_behind_it_is_refused() {
+fn torn_batch_before_another_is_rejected() {
     let files = log_with_a_large_batch(true);
     for lost in 1..16 {
         let refused = open(&copy(&without_sectors(&files, lost)), sectors(16)).unwrap_err();
@@ -179,7 +179,7 @@ fn torn_batch_with_another_behind_it_is_refused() {
 }
 
 #[test]
-fn torn_batch_with_a_segment_behind_it_is_refused() {
+fn torn_batch_in_earlier_segment_is_rejected() {
     let directory = directory();
     let log = open(&directory, sectors(6)).unwrap();
     append(&log, vec![entry(1, 0, &[9; 1900])]).unwrap();
@@ -198,7 +198,7 @@ fn torn_batch_with_a_segment_behind_it_is_refused() {
 }
 
 #[test]
-fn torn_last_batch_with_a_flipped_bit_is_refused() {
+fn torn_batch_with_bit_flip_is_rejected() {
     let files = without_sectors(&log_with_a_large_batch(false), 0b0100);
     for sector in LARGE..16 {
         let mut files = files.clone();
@@ -208,7 +208,7 @@ fn torn_last_batch_with_a_flipped_bit_is_refused() {
 }
 
 #[test]
-fn damage_under_an_open_log_is_named_by_the_read() {
+fn read_detects_corruption_after_open() {
     let directory = directory();
     let log = open(&directory, sectors(16)).unwrap();
     append(&log, vec![entry(1, 0, b"good"), entry(1, 1, &[9; 700]), entry(1, 2, b"good")]).unwrap();

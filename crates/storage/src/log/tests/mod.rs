@@ -69,7 +69,7 @@ fn segment_log_conforms() {
 }
 
 #[test]
-fn acknowledged_log_is_there_when_it_is_opened_again() {
+fn acked_changes_survive_reopen() {
     let directory = directory();
     let log = open(&directory, sectors(16)).unwrap();
     append(&log, entries(0..40)).unwrap();
@@ -87,7 +87,7 @@ fn acknowledged_log_is_there_when_it_is_opened_again() {
 }
 
 #[test]
-fn log_goes_on_after_an_installed_snapshot() {
+fn log_continues_after_snapshot_install() {
     let directory = directory();
     let log = open(&directory, sectors(16)).unwrap();
     log.purge(id(4, 1000)).unwrap();
@@ -100,7 +100,7 @@ fn log_goes_on_after_an_installed_snapshot() {
 }
 
 #[test]
-fn committed_never_points_beyond_the_end_after_opening() {
+fn commit_id_is_clamped_on_open() {
     let directory = directory();
     let log = open(&directory, sectors(16)).unwrap();
     append(&log, entries(0..3)).unwrap();
@@ -114,7 +114,7 @@ fn committed_never_points_beyond_the_end_after_opening() {
 }
 
 #[test]
-fn recent_entries_are_read_without_the_disk() {
+fn recent_entries_are_served_from_cache() {
     let directory = directory();
     let log = open(&directory, LogOptions { cache_bytes: 400, ..sectors(16) }).unwrap();
     append(&log, entries(0..20)).unwrap();
@@ -126,7 +126,7 @@ fn recent_entries_are_read_without_the_disk() {
 }
 
 #[test]
-fn entry_of_the_largest_payload_fits_into_a_real_segment() {
+fn largest_payload_fits_in_segment() {
     let directory = directory();
     let options = LogOptions { segment_bytes: 1 << 20, cache_bytes: 0, ..LogOptions::default() };
     let log = open(&directory, options).unwrap();
@@ -137,7 +137,7 @@ fn entry_of_the_largest_payload_fits_into_a_real_segment() {
 }
 
 #[test]
-fn second_open_is_refused_until_the_first_is_closed() {
+fn open_directory_is_locked() {
     let directory = directory();
     let log = open(&directory, sectors(16)).unwrap();
     assert!(matches!(open(&directory, sectors(16)), Err(LogError::Locked(_))));
@@ -146,7 +146,7 @@ fn second_open_is_refused_until_the_first_is_closed() {
 }
 
 #[test]
-fn log_of_another_cluster_or_node_is_refused() {
+fn log_of_another_cluster_or_node_is_rejected() {
     let directory = directory();
     drop(open(&directory, sectors(16)).unwrap());
     for (cluster, node) in [(ClusterId([8; 16]), NODE), (CLUSTER, NodeId(2))] {
@@ -156,7 +156,7 @@ fn log_of_another_cluster_or_node_is_refused() {
 }
 
 #[test]
-fn other_format_version_is_named() {
+fn unknown_format_version_is_reported() {
     let directory = directory();
     drop(open(&directory, sectors(16)).unwrap());
     let mut files = files(directory.path());
@@ -170,7 +170,7 @@ fn other_format_version_is_named() {
 }
 
 #[test]
-fn sizes_that_cannot_be_are_refused() {
+fn invalid_options_are_rejected() {
     let directory = directory();
     for wrong in [
         LogOptions { segment_bytes: 1000, ..sectors(16) },

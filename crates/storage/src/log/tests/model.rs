@@ -72,7 +72,7 @@ pub(super) fn for_each_seed(test: &str, runs: u64, run: impl Fn(u64)) {
 }
 
 #[test]
-fn random_changes_and_reopening_agree_with_the_model() {
+fn random_changes_and_reopening_match_model() {
     for_each_seed("random_changes_and_reopening", 30, |seed| {
         let mut random = Random(seed);
         let options = LogOptions {

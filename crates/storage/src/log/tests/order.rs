@@ -38,7 +38,7 @@ fn nothing_is_acknowledged_before_its_sync() {
 }
 
 #[test]
-fn what_waits_is_written_and_synced_at_once() {
+fn queued_changes_share_one_sync() {
     let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
     let log = open_on(&disk, &directory, sectors(256)).unwrap();
     let endings = Endings::new();
@@ -57,7 +57,7 @@ fn what_waits_is_written_and_synced_at_once() {
 }
 
 #[test]
-fn full_queue_makes_callers_wait() {
+fn full_queue_blocks_callers() {
     let frame = entry_frame_bytes("payload 1".len());
     // Capacity is checked before a change is queued, so the last one can exceed the byte limit.
     for bound in
@@ -92,7 +92,7 @@ fn full_queue_makes_callers_wait() {
 }
 
 #[test]
-fn failed_sync_fails_all_later_changes_in_order_and_is_not_retried() {
+fn failed_sync_permanently_fails_later_changes() {
     for call_after_write in [0, 1] {
         let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
         let log = open_on(&disk, &directory, sectors(64)).unwrap();
@@ -123,7 +123,7 @@ fn failed_sync_fails_all_later_changes_in_order_and_is_not_retried() {
 }
 
 #[test]
-fn batch_that_opening_finds_is_synced_before_it_counts() {
+fn recovered_batch_is_synced_on_open() {
     let directory = directory();
     append(&open(&directory, sectors(16)).unwrap(), entries(0..2)).unwrap();
     let disk = Arc::new(FaultyDisk::default());
@@ -137,7 +137,7 @@ fn batch_that_opening_finds_is_synced_before_it_counts() {
 }
 
 #[test]
-fn closing_writes_what_is_queued() {
+fn close_flushes_queue() {
     let directory = directory();
     let log = open(&directory, sectors(64)).unwrap();
     let endings = Endings::new();
@@ -150,7 +150,7 @@ fn closing_writes_what_is_queued() {
 }
 
 #[test]
-fn panic_of_a_callback_fails_the_log_instead_of_hanging_it() {
+fn callback_panic_fails_log_without_hanging() {
     let directory = directory();
     let log = open(&directory, sectors(64)).unwrap();
     log.append(entries(0..1), Box::new(|_| panic!("a fault of the caller")));

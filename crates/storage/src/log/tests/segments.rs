@@ -60,7 +60,7 @@ fn new_segment_may_hold_only_its_preamble() {
 }
 
 #[test]
-fn segment_with_a_name_but_without_header_or_preamble_is_refused() {
+fn segment_without_header_or_preamble_is_rejected() {
     let [_, after] = before_and_after_roll_over();
     for sector in [0, 1] {
         let mut files = after.clone();
@@ -70,7 +70,7 @@ fn segment_with_a_name_but_without_header_or_preamble_is_refused() {
 }
 
 #[test]
-fn purge_deletes_whole_segments_once_it_is_durable() {
+fn durable_purge_deletes_segments() {
     let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
     let log = SegmentLog::open_on(Arc::clone(&disk) as _, directory.path(), CLUSTER, NODE, sectors(4)).unwrap();
     for index in 0..20 {
@@ -92,7 +92,7 @@ fn purge_deletes_whole_segments_once_it_is_durable() {
 }
 
 #[test]
-fn purge_that_crashed_before_its_deletions_is_finished_by_opening() {
+fn open_finishes_interrupted_purge() {
     let directory = directory();
     let log = open(&directory, sectors(4)).unwrap();
     for index in 0..8 {
@@ -116,7 +116,7 @@ fn purge_that_crashed_before_its_deletions_is_finished_by_opening() {
 }
 
 #[test]
-fn purge_that_is_not_durable_deletes_nothing() {
+fn unsynced_purge_deletes_nothing() {
     let (disk, directory) = (Arc::new(FaultyDisk::default()), directory());
     let options = LogOptions { batch_bytes: 1, ..sectors(4) };
     let log = SegmentLog::open_on(Arc::clone(&disk) as _, directory.path(), CLUSTER, NODE, options).unwrap();
@@ -139,7 +139,7 @@ fn purge_that_is_not_durable_deletes_nothing() {
 }
 
 #[test]
-fn votes_alone_do_not_keep_segments() {
+fn votes_do_not_retain_segments() {
     let directory = directory();
     let log = open(&directory, sectors(4)).unwrap();
     for term in 0..20 {
@@ -151,7 +151,7 @@ fn votes_alone_do_not_keep_segments() {
 }
 
 #[test]
-fn segments_of_another_size_are_read() {
+fn mixed_segment_sizes_are_readable() {
     let directory = directory();
     for (at, size) in [16, 4, 64, 5].into_iter().enumerate() {
         let log = open(&directory, sectors(size)).unwrap();
@@ -169,7 +169,7 @@ fn wait_until_on_disk_from(log: &SegmentLog, from: u64) {
 }
 
 #[test]
-fn what_is_purged_is_on_no_disk_once_the_log_was_rolled() {
+fn roll_lets_purged_entries_leave_disk() {
     let directory = directory();
     let log = open(&directory, sectors(64)).unwrap();
     append(&log, entries(0..8)).unwrap();

@@ -282,7 +282,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_picture_has_two_rows_of_modules_in_each_line() {
+    fn qr_code_packs_two_rows_per_line() {
         let code = QrCode::encode_text("otpauth://totp/Conclave:anna?secret=AAAA", QrCodeEcc::Low).unwrap();
         let picture = picture(&code);
         let side = usize::try_from(code.size()).unwrap() + 4;

@@ -77,7 +77,7 @@ async fn batches_shrink_to_the_collectors_limit() {
 }
 
 #[tokio::test]
-async fn rejected_records_are_counted_and_block_nothing() {
+async fn rejected_records_are_skipped_and_counted() {
     let mut fixture = Fixture::new(|_, body| if body.contains("poison") { 400 } else { 200 }).await;
     let mut good = Vec::new();
     for prefix in ["a", "b"] {
@@ -91,7 +91,7 @@ async fn rejected_records_are_counted_and_block_nothing() {
 }
 
 #[tokio::test]
-async fn a_misconfigured_collector_loses_nothing() {
+async fn misconfigured_collector_loses_no_records() {
     let status = Arc::new(Mutex::new(200));
     let current = status.clone();
     let mut fixture = Fixture::new(move |_, _| *current.lock().unwrap()).await;
@@ -110,7 +110,7 @@ async fn a_misconfigured_collector_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_replaced_token_is_used_without_a_restart() {
+async fn replaced_token_applies_without_restart() {
     let mut fixture = Fixture::new(|headers, _| if headers[AUTHORIZATION] == "Bearer new" { 200 } else { 401 }).await;
     let ids = fixture.trail.add_many("a", 1).await;
     assert!(!format!("{:?}", fixture.deliver().await.unwrap_err()).contains("Bearer"));

@@ -70,7 +70,7 @@ async fn deliver(sink: &mut SyslogSink, feed: &mut Feed, is_stopping: bool) -> a
 }
 
 #[tokio::test]
-async fn an_orderly_close_confirms_the_records() {
+async fn clean_close_confirms_records() {
     let (trail, server) = (TestTrail::new(), Server::new().await);
     let (mut sink, mut feed) = (server.sink(&trail, &server.ca), trail.feed());
     trail.add("ä", 0).await;
@@ -85,7 +85,7 @@ async fn an_orderly_close_confirms_the_records() {
 }
 
 #[tokio::test]
-async fn records_of_a_lost_connection_are_sent_again_even_after_a_restart() {
+async fn unconfirmed_records_are_resent_after_restart() {
     let (trail, server) = (TestTrail::new(), Server::new().await);
     let (mut sink, mut feed) = (server.sink(&trail, &server.ca), trail.feed());
     sink.timing.settle = Duration::ZERO;
@@ -105,7 +105,7 @@ async fn records_of_a_lost_connection_are_sent_again_even_after_a_restart() {
 }
 
 #[tokio::test]
-async fn a_rejected_certificate_confirms_nothing_until_it_is_replaced() {
+async fn rejected_certificate_confirms_no_records() {
     let (trail, server) = (TestTrail::new(), Server::new().await);
     let other = CertificateAuthority::create("other", SystemTime::now()).unwrap();
     let (mut sink, mut feed) = (server.sink(&trail, &other), trail.feed());
@@ -123,7 +123,7 @@ async fn a_rejected_certificate_confirms_nothing_until_it_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_server_that_never_reads_confirms_nothing() {
+async fn stalled_server_confirms_no_records() {
     let (trail, server) = (TestTrail::new(), Server::new().await);
     let (mut sink, mut feed) = (server.sink(&trail, &server.ca), trail.feed());
     sink.timing.close = Duration::from_millis(50);

@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recovery_never_falls_back_to_an_older_backup() {
+    fn recovery_never_uses_older_backup() {
         let found = |index: u64, is_whole| Found {
             file: format!("file-{index}").into(),
             name: BackupName { cluster: "00000000".to_owned(), epoch: 1, index, since: None },

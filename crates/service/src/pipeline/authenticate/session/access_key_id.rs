@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_account_stands_in_the_id() {
+    fn access_key_id_encodes_account() {
         for text in ["000000000000", "123456789012", "999999999999"] {
             let account = text.parse().unwrap();
             let (one, other) = (draw_id(account).unwrap(), draw_id(account).unwrap());

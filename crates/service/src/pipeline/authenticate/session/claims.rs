@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_come_out_as_they_went_in() {
+    fn claims_round_trip() {
         let full = claims();
         let bare = Claims {
             holder: Holder::Root,
@@ -311,7 +311,7 @@ mod tests {
 
     /// Corrupted input must not panic, allocate excessively, or decode to claims that encode differently.
     #[test]
-    fn no_damaged_claims_are_read_as_others() {
+    fn corrupt_claims_are_never_misread() {
         let encoded = claims().encode();
         for length in 0..encoded.len() {
             assert!(Claims::decode(&encoded[..length]).is_none(), "cut at {length}");

@@ -67,7 +67,7 @@ const INVALID_NAME: &str =
     "Invalid name. Must be a valid name containing alphanumeric characters, or any of the following: -/_+=.@!";
 
 #[test]
-fn bad_creates_get_the_texts_of_aws() {
+fn invalid_creates_get_aws_messages() {
     let too_long = |at: &str, most: usize| {
         one(&format!(
             "Value '{} ...' at '{at}' failed to satisfy constraint: Member must have length less than or equal to {most}",
@@ -153,7 +153,7 @@ fn bad_creates_get_the_texts_of_aws() {
 }
 
 #[test]
-fn a_value_is_measured_in_bytes() {
+fn value_size_is_measured_in_bytes() {
     let umlauts = |count: usize| Some(Plaintext::new("ä".repeat(count).into_bytes()));
     assert!(create_secret(CreateSecretInput { secret_string: umlauts(32_768), ..create() }).is_ok());
     assert!(create_secret(CreateSecretInput { secret_string: umlauts(32_769), ..create() }).is_err());
@@ -161,7 +161,7 @@ fn a_value_is_measured_in_bytes() {
 }
 
 #[test]
-fn empty_members_that_mean_nothing_are_absent() {
+fn empty_optional_fields_become_absent() {
     let request = create_secret(CreateSecretInput { description: text(""), kms_key_id: text(""), ..create() }).unwrap();
     assert_eq!((request.description, request.kms_key_id), (None, None));
     let request = create_secret(tagged(&[])).unwrap();
@@ -169,7 +169,7 @@ fn empty_members_that_mean_nothing_are_absent() {
 }
 
 #[test]
-fn the_rules_of_tags_hold() {
+fn tag_rules_are_enforced() {
     let code = |input| create_secret(input).unwrap_err().code;
     assert!(create_secret(tagged(&[("Env", "prod"), ("env", ""), ("größe/@", "a b+-=._:/@")])).is_ok());
     assert_eq!(code(tagged(&[("a", "1"), ("a", "2")])), ErrorCode::InvalidParameter);
@@ -186,7 +186,7 @@ fn the_rules_of_tags_hold() {
 }
 
 #[test]
-fn an_error_lists_a_bounded_number_of_failures_and_counts_all() {
+fn error_truncates_violations_but_counts_all() {
     let tags = (0..1_000).map(|_| TagInput { key: Some(String::new()), value: None });
     let (_, message) = refused(create_secret(CreateSecretInput { tags: Some(tags.collect()), ..create() }));
     assert!(message.starts_with("1000 validation errors detected: Value '' at 'tags.1.member.key'"), "{message}");
@@ -194,7 +194,7 @@ fn an_error_lists_a_bounded_number_of_failures_and_counts_all() {
 }
 
 #[test]
-fn bad_puts_get_the_texts_of_aws() {
+fn invalid_puts_get_aws_messages() {
     let stages = |stages: &[&str]| PutSecretValueInput {
         version_stages: Some(stages.iter().map(|&stage| stage.to_owned()).collect()),
         ..put()
@@ -236,7 +236,7 @@ fn bad_puts_get_the_texts_of_aws() {
 }
 
 #[test]
-fn what_is_wrong_with_the_value_of_a_put_waits_for_the_secret() {
+fn put_defers_value_errors() {
     let none = put_secret_value(PutSecretValueInput { secret_string: None, ..put() }, &namespace()).unwrap();
     assert_eq!(refused(none.value), (ErrorCode::InvalidRequest, NO_VALUE.to_owned()));
     let both = put_secret_value(PutSecretValueInput { secret_binary: value(1), ..put() }, &namespace()).unwrap();
@@ -244,7 +244,7 @@ fn what_is_wrong_with_the_value_of_a_put_waits_for_the_secret() {
 }
 
 #[test]
-fn labels_of_a_put_stand_once_and_default_to_the_current_one() {
+fn put_deduplicates_and_defaults_labels() {
     let request = put_secret_value(put(), &namespace()).unwrap();
     assert_eq!(request.stages, [StagingLabel::Current]);
     let given = Some(["a", "AWSPENDING", "a"].map(str::to_owned).to_vec());
@@ -253,7 +253,7 @@ fn labels_of_a_put_stand_once_and_default_to_the_current_one() {
 }
 
 #[test]
-fn every_operation_checks_the_name() {
+fn core_operations_validate_the_name() {
     let bad = || text("not a name");
     let expected = (ErrorCode::Validation, INVALID_NAME.to_owned());
     let ns = namespace();
@@ -268,7 +268,7 @@ fn every_operation_checks_the_name() {
 }
 
 #[test]
-fn a_secret_id_longer_than_any_name_is_none() {
+fn overlong_secret_id_is_rejected() {
     let input = DescribeSecretInput { secret_id: Some(long(2_048)) };
     let expected = (ErrorCode::Validation, INVALID_NAME.to_owned());
     assert_eq!(refused(describe_secret(input, &namespace())), expected);
@@ -277,7 +277,7 @@ fn a_secret_id_longer_than_any_name_is_none() {
 }
 
 #[test]
-fn a_version_is_asked_for_by_a_token_or_a_label_of_legal_length() {
+fn version_id_and_label_lengths_are_enforced() {
     let get = |version_id: &str, stage: &str| GetSecretValueInput {
         secret_id: text("prod/db"),
         version_id: text(version_id),
@@ -290,7 +290,7 @@ fn a_version_is_asked_for_by_a_token_or_a_label_of_legal_length() {
 }
 
 #[test]
-fn windows_and_force_exclude_each_other() {
+fn recovery_window_and_force_are_exclusive() {
     let mode = |days, force| delete_secret(delete(days, force), &namespace()).map(|request| request.mode);
     assert_eq!(mode(None, None).unwrap(), DeleteMode::Window { days: 30 });
     assert_eq!(mode(Some(7), None).unwrap(), DeleteMode::Window { days: 7 });
@@ -324,7 +324,7 @@ fn untag(keys: &[&str]) -> UntagResourceInput {
 }
 
 #[test]
-fn an_update_keeps_what_is_empty_apart_from_what_is_absent() {
+fn update_distinguishes_empty_from_absent() {
     let request = update_secret(update(), &namespace()).unwrap();
     assert_eq!((request.description, request.kms_key_id), (None, None));
     assert!(request.value.unwrap().is_none());
@@ -337,7 +337,7 @@ fn an_update_keeps_what_is_empty_apart_from_what_is_absent() {
 }
 
 #[test]
-fn bad_updates_get_the_texts_of_aws() {
+fn invalid_updates_get_aws_messages() {
     let cases = [
         (
             UpdateSecretInput { secret_id: None, ..update() },
@@ -371,7 +371,7 @@ fn bad_updates_get_the_texts_of_aws() {
 }
 
 #[test]
-fn a_move_names_a_label_and_versions_of_legal_length() {
+fn stage_move_validates_label_and_versions() {
     let (code, message) = refused(update_secret_version_stage(UpdateSecretVersionStageInput::default(), &namespace()));
     assert_eq!(code, ErrorCode::Validation);
     assert!(message.starts_with("2 validation errors detected: Value null at 'secretId'"), "{message}");
@@ -391,7 +391,7 @@ fn a_move_names_a_label_and_versions_of_legal_length() {
 }
 
 #[test]
-fn tags_and_their_keys_are_required_and_bounded() {
+fn tags_and_keys_are_required_and_bounded() {
     let ns = namespace();
     let without = TagResourceInput { tags: None, ..tag(&[]) };
     let null =
@@ -416,7 +416,7 @@ fn tags_and_their_keys_are_required_and_bounded() {
 }
 
 #[test]
-fn every_operation_on_a_secret_checks_the_name() {
+fn update_operations_validate_the_name() {
     let bad = || text("not a name");
     let expected = (ErrorCode::Validation, INVALID_NAME.to_owned());
     let ns = namespace();
@@ -431,7 +431,7 @@ fn every_operation_on_a_secret_checks_the_name() {
 }
 
 #[test]
-fn a_rotation_token_is_not_in_debug_output() {
+fn debug_output_omits_rotation_token() {
     const TOKEN: &str = "ROTATION-TOKEN-0123456789-0123456789";
     let input = PutSecretValueInput { rotation_token: Some(Plaintext::copy_from(TOKEN.as_bytes())), ..put() };
     assert!(!format!("{input:?}").contains(TOKEN));

@@ -58,7 +58,7 @@ fn marked(place: &Place) -> (Vec<u64>, bool) {
 }
 
 #[test]
-fn a_watcher_is_marked_for_its_names_and_prefixes_alone() {
+fn only_matching_names_and_prefixes_are_marked() {
     let watchers = Arc::<Watchers>::default();
     let by_name = join(&watchers, vec![Topic::Name(name("prod/db")), Topic::Name(name("new"))]);
     let by_prefix = join(&watchers, vec![Topic::Prefix("prod/".to_owned()), Topic::Prefix("prod/d".to_owned())]);
@@ -79,7 +79,7 @@ fn a_watcher_is_marked_for_its_names_and_prefixes_alone() {
 }
 
 #[test]
-fn more_marks_than_a_watcher_remembers_mean_everything() {
+fn mark_overflow_marks_everything() {
     let watchers = Arc::<Watchers>::default();
     let place = join(&watchers, vec![Topic::Prefix(String::new())]);
     place.take();
@@ -93,7 +93,7 @@ fn more_marks_than_a_watcher_remembers_mean_everything() {
 }
 
 #[test]
-fn a_slow_watcher_has_one_mark_for_all_writes_to_its_secret() {
+fn repeated_writes_coalesce_into_one_mark() {
     const WRITES: u64 = 2_000;
     const WRITES_A_LOOK: u64 = 200;
     let watchers = Arc::<Watchers>::default();
@@ -116,7 +116,7 @@ fn a_slow_watcher_has_one_mark_for_all_writes_to_its_secret() {
 }
 
 #[test]
-fn a_barrier_confirms_only_what_is_followed() {
+fn barrier_confirms_only_once_state_catches_up() {
     let watchers = Arc::<Watchers>::default();
     let place = join(&watchers, vec![Topic::Prefix(String::new())]);
     watchers.confirm(5);
@@ -184,7 +184,7 @@ fn one_account_cannot_track_all_secrets() {
 }
 
 #[test]
-fn marks_without_memory_mean_everything() {
+fn memory_exhaustion_marks_everything() {
     let watchers = Arc::<Watchers>::default();
     let place = join(&watchers, vec![Topic::Prefix(String::new())]);
     place.take();

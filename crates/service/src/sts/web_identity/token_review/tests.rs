@@ -81,7 +81,7 @@ fn accepting(user: &str, audience: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_token_is_good_if_the_api_server_knows_it_as_the_same() {
+async fn review_must_confirm_subject_and_audience() {
     let barrier = Arc::new(Barrier::ephemeral(ClusterId([1; 16])));
     let said = Said::default();
     let provider = server(said.clone(), &barrier).await;

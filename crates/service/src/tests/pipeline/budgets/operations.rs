@@ -232,7 +232,7 @@ impl Bench {
 }
 
 #[test]
-fn every_operation_is_covered_or_has_another_limit() {
+fn every_operation_is_budgeted_or_limited() {
     let mut cases = Cases::default();
     visit_use_cases(&mut cases);
     for operation in OPERATIONS.iter().filter(|operation| !cases.0.contains_key(&operation.place)) {

@@ -37,7 +37,7 @@ async fn sign_in(world: &World, host: u8, user: &str) -> Result<(), ErrorCode> {
 }
 
 #[tokio::test]
-async fn wrong_passwords_of_one_source_do_not_block_another() {
+async fn password_flood_does_not_block_other_sources() {
     let people = People::new();
     let world = &people.world;
     people.allow("*", "*");
@@ -61,7 +61,7 @@ async fn wrong_passwords_of_one_source_do_not_block_another() {
 }
 
 #[tokio::test]
-async fn password_is_not_hashed_for_an_unauthorized_caller() {
+async fn unauthorized_caller_triggers_no_hashing() {
     let people = People::new();
     let pipeline = &people.world.pipeline;
     let _slots = pipeline.extension::<Hashing>().occupy([192, 0, 2, 1].into());
@@ -76,7 +76,7 @@ async fn password_is_not_hashed_for_an_unauthorized_caller() {
 }
 
 #[tokio::test]
-async fn searches_of_one_account_do_not_block_another() {
+async fn searches_do_not_block_other_accounts() {
     let world = World::new();
     let greedy = "999999999999".parse().unwrap();
     let _slots: Vec<_> =
@@ -85,7 +85,7 @@ async fn searches_of_one_account_do_not_block_another() {
 }
 
 #[test]
-fn backup_search_of_one_principal_does_not_block_another() {
+fn backup_search_does_not_block_other_principals() {
     let world = World::new();
     let begin = |principal: String| world.pipeline.extension::<BackupState>().searches.try_acquire(Some(principal), 1);
     let _running = begin("operator".to_owned()).unwrap();

@@ -310,7 +310,7 @@ fn code<T>(answer: Result<T, ApiError>) -> Option<ErrorCode> {
 
 /// Three callers from another account run every operation against an existing resource and a missing one.
 #[tokio::test]
-async fn what_another_account_has_is_answered_as_if_it_were_not_there() {
+async fn foreign_resources_are_indistinguishable_from_missing() {
     // Ciphertexts and grant tokens from another cluster are meaningless in this one.
     let elsewhere = Tenants::new().await;
     for tenant_asks in [true, false] {
@@ -350,7 +350,7 @@ async fn what_another_account_has_is_answered_as_if_it_were_not_there() {
 }
 
 #[tokio::test]
-async fn names_are_free_in_each_account_and_listings_show_ones_own() {
+async fn names_and_listings_are_per_account() {
     let tenants = Tenants::new().await;
     let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
     let arns = [tenants.secret(first, "same", None).await, tenants.secret(tenant, "same", None).await];
@@ -372,7 +372,7 @@ async fn names_are_free_in_each_account_and_listings_show_ones_own() {
 }
 
 #[tokio::test]
-async fn a_secret_is_read_from_another_account_for_as_long_as_its_policy_says_so() {
+async fn cross_account_read_follows_resource_policy() {
     let tenants = Tenants::new().await;
     let (owner, stranger) = (&tenants.world.caller, &tenants.tenant);
     let (_, key) = tenants.key(owner).await;
@@ -421,7 +421,7 @@ async fn a_secret_is_read_from_another_account_for_as_long_as_its_policy_says_so
 }
 
 #[tokio::test]
-async fn the_default_key_opens_nothing_for_another_account() {
+async fn default_key_denies_cross_account_use() {
     let tenants = Tenants::new().await;
     let (owner, stranger) = (&tenants.tenant, &tenants.world.caller);
     let secret = tenants.secret(owner, "shared", None).await;
@@ -445,7 +445,7 @@ async fn the_default_key_opens_nothing_for_another_account() {
 }
 
 #[tokio::test]
-async fn a_key_is_used_from_another_account_and_never_administered() {
+async fn foreign_key_is_usable_but_not_administrable() {
     let tenants = Tenants::new().await;
     let (owner, stranger) = (&tenants.world.caller, &tenants.tenant);
     let ((_, shared), (_, own)) = (tenants.key(owner).await, tenants.key(stranger).await);
@@ -474,7 +474,7 @@ async fn a_key_is_used_from_another_account_and_never_administered() {
 }
 
 #[tokio::test]
-async fn who_has_a_policy_that_all_accounts_have_is_told_to_each_of_its_own() {
+async fn built_in_policy_attachments_are_listed_per_account() {
     let tenants = Tenants::new().await;
     let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
     tenants.user(first, "anna", r#""Effect":"Allow","Action":"*","Resource":"*""#).await;
@@ -492,7 +492,7 @@ async fn who_has_a_policy_that_all_accounts_have_is_told_to_each_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_tenant_speaks_for_no_certificate_of_another_account() {
+async fn tenant_cannot_bind_foreign_certificates() {
     let tenants = Tenants::new().await;
     let bind = async |caller: &Caller, uri: String| {
         let input = BindCertificateInput { certificate_uri: Some(uri), ..Default::default() };
@@ -512,7 +512,7 @@ async fn a_tenant_speaks_for_no_certificate_of_another_account() {
 }
 
 #[tokio::test]
-async fn a_tenant_rotates_by_what_it_was_given() {
+async fn tenant_uses_only_rotators_assigned_to_it() {
     let tenants = Tenants::new().await;
     let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
     let master = tenants.secret(first, "master", None).await;
@@ -554,7 +554,7 @@ async fn a_tenant_rotates_by_what_it_was_given() {
 }
 
 #[tokio::test]
-async fn both_accounts_have_a_record_of_what_one_reads_of_the_other() {
+async fn cross_account_read_is_audited_in_both_accounts() {
     let tenants = Tenants::new().await;
     let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
     let (_, key) = tenants.key(tenant).await;
@@ -578,7 +578,7 @@ async fn both_accounts_have_a_record_of_what_one_reads_of_the_other() {
 }
 
 #[tokio::test]
-async fn only_the_first_account_administers_the_cluster() {
+async fn only_first_account_administers_cluster() {
     let tenants = Tenants::new().await;
     let all = r#""Effect":"Allow","Action":"*","Resource":"*""#;
     let (anna, mallory) =
@@ -614,7 +614,7 @@ async fn only_the_first_account_administers_the_cluster() {
 }
 
 #[tokio::test]
-async fn a_closed_account_is_nobody_and_nowhere_until_it_is_opened_again() {
+async fn closed_account_is_inaccessible_until_reopened() {
     let tenants = Tenants::new().await;
     let (first, tenant) = (&tenants.world.caller, &tenants.tenant);
     let (_, key) = tenants.key(tenant).await;

@@ -30,7 +30,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(histories()))]
 
     #[test]
-    fn any_history_has_the_outcomes_of_the_naive_model(actions in prop::collection::vec(history::action(), 1..40)) {
+    fn random_history_matches_model(actions in prop::collection::vec(history::action(), 1..40)) {
         play(&actions);
     }
 }
@@ -39,7 +39,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(histories().div_ceil(20)))]
 
     #[test]
-    fn any_history_at_the_quotas_has_the_outcomes_of_the_naive_model(
+    fn random_history_near_quotas_matches_model(
         actions in prop::collection::vec(history::action_at_the_quotas(), 8..24),
     ) {
         play(&actions);
@@ -47,7 +47,7 @@ proptest! {
 }
 
 #[test]
-fn the_quota_of_versions_spares_the_young_and_the_labelled() {
+fn version_quota_spares_recent_and_labelled_versions() {
     let put = |count| Action::Puts { count, versions: Versions::Unlabelled };
     let mut actions = vec![Action::create("a")];
     // 101 versions in one day exceed the quota. A day later, each new version evicts the oldest one.

@@ -97,7 +97,7 @@ async fn assume(people: &People, cluster: &Cluster, role: &str, credential: Cred
 }
 
 #[tokio::test]
-async fn no_cluster_takes_the_place_of_another_with_the_same_issuer() {
+async fn shared_issuer_does_not_allow_impersonation() {
     let people = People::new();
     let [west, east, stranger] = ["west", "east", "stranger"].map(Cluster::new);
     provide(&people, &west, ISSUER).await.unwrap();
@@ -125,7 +125,7 @@ async fn no_cluster_takes_the_place_of_another_with_the_same_issuer() {
 }
 
 #[tokio::test]
-async fn a_session_is_not_begun_with_a_certificate_that_would_make_it_worthless() {
+async fn unbound_client_certificate_is_rejected() {
     const URI: &str = "spiffe://corp/billing";
     let people = People::new();
     let west = Cluster::new("west");
