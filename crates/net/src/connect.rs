@@ -19,7 +19,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::exchange::{self, CallingExchange, ExchangeError, PeerLink};
+use crate::peer_handshake::{self, CallingExchange, ExchangeError, PeerLink};
 use crate::tls::{H2, OWN_H2, TlsError};
 
 /// Timeout for each of the two phases of connecting to a peer: DNS and TCP, then TLS. Each takes a round trip, which
@@ -119,7 +119,8 @@ impl Target {
             async move {
                 let mut stream = connect(&address, name, tls, limit).await?;
                 if let Some(exchange) = exchange {
-                    let link = exchange::binding(stream.get_ref().1).map(|binding| PeerLink::new(&mut stream, binding));
+                    let link =
+                        peer_handshake::binding(stream.get_ref().1).map(|binding| PeerLink::new(&mut stream, binding));
                     timeout(PEER_EXCHANGE_TIMEOUT, exchange.run(link?)).await.map_err(|_| timed_out())??;
                 }
                 Ok::<_, ExchangeError>(TokioIo::new(stream))

@@ -11,9 +11,9 @@
 
 mod client_cert;
 pub mod connect;
-pub mod exchange;
 mod http_client;
 pub mod identity;
+pub mod peer_handshake;
 mod peer_tls;
 pub mod pki;
 pub mod serve;

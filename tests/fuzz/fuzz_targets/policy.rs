@@ -1,7 +1,7 @@
 //! Fuzzes the policy parser, and every use of a policy that it accepts.
 #![no_main]
 
-#[path = "../../../crates/policy/tests/it/hardened.rs"]
-mod hardened;
+#[path = "../../../crates/policy/tests/it/fuzz_target.rs"]
+mod fuzz_target;
 
-libfuzzer_sys::fuzz_target!(|text: &str| hardened::use_it(text));
+libfuzzer_sys::fuzz_target!(|text: &str| fuzz_target::use_it(text));

@@ -11,7 +11,7 @@ use consensus::{HolderOfTerms, WithoutTerms};
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use key_service::{Barrier, Keyfile, Keyring};
-use net::exchange::CallingExchange;
+use net::peer_handshake::CallingExchange;
 use net::pki::{CertificateAuthority, Issued, PrivateKeyPem};
 use net::tls::PeerDialer;
 use proto::raft::v1::raft_client::RaftClient;

@@ -7,7 +7,7 @@ use std::future::{Ready, ready};
 use std::task::{Context, Poll};
 
 use futures_util::future::Either;
-use net::exchange::Proven;
+use net::peer_handshake::Proven;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use net::PeerIdentity;
-use net::exchange::{CallingExchange, ExchangeError, Exchanging, PeerLink, Proven};
+use net::peer_handshake::{CallingExchange, ExchangeError, Exchanging, PeerLink, Proven};
 use prost::Message;
 use proto::raft::v1 as pb;
 use proto::raft::v1::peer_verdict::Kind;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use net::PeerIdentity;
-use net::exchange::{Exchanging, PeerLink, Proven, ServingExchange};
+use net::peer_handshake::{Exchanging, PeerLink, Proven, ServingExchange};
 use proto::cluster::v1::Role;
 use proto::raft::v1 as pb;
 use proto::raft::v1::raft_server::{Raft, RaftServer};

@@ -23,7 +23,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::{Stream, StreamExt};
-use net::exchange::{Exchanging, PeerLink, Proven, ServingExchange};
+use net::peer_handshake::{Exchanging, PeerLink, Proven, ServingExchange};
 use net::{ConnectionInfo, PeerIdentity};
 use openraft::async_runtime::watch::WatchReceiver;
 use proto::raft::v1 as pb;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use net::exchange::CallingExchange;
+use net::peer_handshake::CallingExchange;
 use net::pki::Issued;
 use net::tls::PeerDialer;
 use proto::raft::v1 as pb;

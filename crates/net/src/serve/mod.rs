@@ -50,8 +50,8 @@ use types::{TlsDetails, limits};
 use crate::client_cert::expiring_soon::SeenClients;
 use crate::client_cert::expiry::{Acceptor, Stay, validity};
 use crate::client_cert::rejected::{CertificateFault, Lately, Refused, client_of, name_of};
-use crate::exchange::{self, ExchangeError, PeerLink, Proven, ServingExchange};
 use crate::identity::{ClientIdentity, IdentityError, PeerIdentity};
+use crate::peer_handshake::{self, ExchangeError, PeerLink, Proven, ServingExchange};
 use crate::serve::backpressure::Unsent;
 use crate::serve::coalesce::Together;
 use crate::serve::handler::Handler;
@@ -469,7 +469,7 @@ impl Listener {
         }
         let proven = match (&self.exchange, &info.peer_identity) {
             (Some(exchange), Some(caller)) => {
-                let binding = exchange::binding(stream.get_ref().1)?;
+                let binding = peer_handshake::binding(stream.get_ref().1)?;
                 let proven = exchange.run(caller, PeerLink::new(&mut stream, binding)).await;
                 Some(proven.map_err(HandshakeError::Exchange)?)
             }

@@ -2,8 +2,8 @@
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 mod differential;
+mod fuzz_target;
 mod generators;
-mod hardened;
 mod layers;
 mod malicious_input;
 mod mutation_fuzz;

@@ -10,7 +10,7 @@ use std::path::Path;
 use fastrand::Rng;
 use policy::{Kind, Policy};
 
-use crate::hardened::use_it;
+use crate::fuzz_target::use_it;
 
 /// Fragments of the policy language, inserted at random positions.
 const PIECES: [&str; 34] = [

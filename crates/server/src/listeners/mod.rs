@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use axum::Router;
-use net::exchange::ServingExchange;
+use net::peer_handshake::ServingExchange;
 use net::tls::ServerTls;
 use net::{ListenerLimits, ServeHandle};
 use tokio::net::{TcpListener, TcpSocket};

@@ -32,6 +32,6 @@ fn lint_knows_every_key_that_the_service_sets() {
         let document = json!({"Version": "2012-10-17", "Statement": statement}).to_string();
         let findings = policy::lint(&Policy::parse(&document, Kind::Identity).unwrap(), Kind::Identity);
         let is_unknown = findings.iter().any(|finding| finding.code == "CONDITION_KEY_NEVER_PRESENT");
-        assert!(!is_unknown, "add {key} to policy/src/lint/keys.rs");
+        assert!(!is_unknown, "add {key} to policy/src/lint/condition_keys.rs");
     }
 }
